@@ -227,6 +227,13 @@ impl RunSummary {
         listing
     }
 
+    /// Whether it is a part of a larger run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lacks_shards(&self) -> bool {
+        self.shards.iter().any(|(_, all)| usize::from(*all) > self.shards.len())
+    }
+
     /// The worst word of all scenarios.
     #[must_use]
     pub fn word(&self) -> Word {

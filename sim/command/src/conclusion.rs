@@ -79,6 +79,16 @@ impl Conclusion {
         conclusion
     }
 
+    /// The folder of a single shard says nothing about the others.
+    pub fn of_part(mut self, is_single_shard: bool) -> Conclusion {
+        if is_single_shard {
+            let mut others = Requirements::default();
+            others.set(Requirement::open(Kind::Shards, "").unknown("this is one shard; `trial merge` combines them"));
+            self.requirements.add("", others);
+        }
+        self
+    }
+
     pub fn stated(mut self, statement: String) -> Conclusion {
         self.statement = Some((self.exit, statement));
         self

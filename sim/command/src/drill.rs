@@ -228,7 +228,7 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
 pub fn redraw(folder: &Path, voice: &mut Voice) -> Result<Conclusion, Exit> {
     let results = Results::load(folder).map_err(|error| report(&refusal(error), voice))?;
     output::save(&results, folder).map_err(|error| report(&refusal(error), voice))?;
-    Ok(Conclusion::of_drill(&results))
+    Ok(Conclusion::of_drill(&results).of_part(results.shard.is_some_and(|(_, shards)| shards > 1)))
 }
 
 fn publish_drill(results: &Results, publish: &Publish, is_verbose: bool, voice: &mut Voice) -> Conclusion {

@@ -52,7 +52,9 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
     // A shard's comparison says nothing about the whole run.
     for scenario in &mut parts.whole.scenarios {
         if let Some(verdict) = &mut scenario.row.baseline {
+            let was_worse = verdict.is_worse().then(|| format!("a part had {}", verdict.headline()));
             *verdict = BaselineVerdict::default();
+            verdict.notes.extend(was_worse);
             let note = "a merge drops the comparisons of its parts; use `trial report --baseline` after it";
             verdict.notes.push(note.to_owned());
         }

@@ -113,7 +113,7 @@ impl Destinations {
         let ci_folder = values("profile").next().map(|_| PathBuf::from(CI_FOLDER));
         let folder = values("out").next().or(ci_folder);
         Destinations {
-            takes_latest: folder.is_none() && verb != "merge",
+            takes_latest: values("out").next().is_none() && verb != "merge",
             folder,
             junit: values("junit").next(),
             markdown: values("markdown").next(),

@@ -21,7 +21,9 @@ struct Known<'a> {
     /// The harms of each kind of failure, and whether all of them had a cause.
     kinds: BTreeMap<Kind, (BTreeSet<Harm>, bool)>,
     /// By bound and kind of failure: the highest amount.
-    missed: BTreeMap<(&'a str, Kind), u64>,
+    missed: BTreeMap<(String, Kind), u64>,
+    /// The most records that it lost in any failure.
+    lost: u64,
 }
 
 /// How a cell compares with the baseline, from good to bad.
@@ -33,7 +35,7 @@ enum Change {
 }
 
 const TOO_OLD: Change = Change::Unknown("it is from an earlier release, which stored too little; store it again");
-const GROWN: Change = Change::Unknown("a limit that it missed is now missed by far more records");
+const GROWN: Change = Change::Unknown("a known loss or miss now affects far more records");
 
 struct Baseline<'a> {
     subjects: BTreeMap<&'a Subject, Known<'a>>,
@@ -71,7 +73,7 @@ impl Results {
         for (row, cell) in baseline.cells() {
             if !row.kind.is_severe() && cell.harm().is_some() {
                 let subject = new_names.get(&cell.subject).copied().unwrap_or(&cell.subject);
-                known.subjects.entry(subject).or_default().add(row.kind, cell);
+                known.subjects.entry(subject).or_default().add(row.kind, cell, subject);
             }
         }
         let is_tried = |kind: Kind| self.kinds.is_empty() || self.kinds.iter().any(|name| name == kind.name());
@@ -108,12 +110,13 @@ impl Results {
 }
 
 impl<'a> Known<'a> {
-    fn add(&mut self, kind: Kind, cell: &'a Cell) {
+    /// `subject` is the cell's, under its present name.
+    fn add(&mut self, kind: Kind, cell: &'a Cell, subject: &Subject) {
+        self.lost = self.lost.max(cell.figures.lost.records);
+        let [old_name, new_name] = [&cell.subject, subject].map(|subject| format!("({})", subject.name()));
         for miss in &cell.missed {
-            let highest = self
-                .missed
-                .entry((miss.bound.as_ref().unwrap_or(&miss.name), kind))
-                .or_default();
+            let bound = miss.bound.as_ref().unwrap_or(&miss.name).replace(&old_name, &new_name);
+            let highest = self.missed.entry((bound, kind)).or_default();
             *highest = miss.amount.unwrap_or(u64::MAX).max(*highest);
         }
         let (harms, is_explained) = self.kinds.entry(kind).or_insert((BTreeSet::new(), true));
@@ -146,19 +149,24 @@ impl Baseline<'_> {
         let of = |subject: &Subject| self.subjects.get(subject).unwrap_or(&nothing);
         let known = of(&cell.subject);
         let is_released = self.clients.is_empty();
-        let mut change = Change::NoWorse;
+        // One seed is noisy, so only a count of another magnitude raises a doubt.
+        let has_grown = |before: u64, now: u64| before > 0 && now > before.saturating_mul(10);
+        let mut change = if has_grown(known.lost, cell.figures.lost.records) {
+            GROWN
+        } else {
+            Change::NoWorse
+        };
         let mut harms = cell.harms.clone();
         for miss in &cell.missed {
             let bound = miss.bound.as_ref().filter(|_| !is_released).unwrap_or(&miss.name);
-            if let Some(highest) = known.missed.get(&(bound, kind)) {
-                // One seed is noisy, so only a count of another magnitude raises a doubt.
-                if miss.amount > Some(highest.saturating_mul(10)) {
+            if let Some(highest) = known.missed.get(&(bound.clone(), kind)) {
+                if has_grown(*highest, miss.amount.unwrap_or(0)) {
                     change = GROWN;
                 }
                 continue;
             }
             // Earlier releases filed most misses under the cluster.
-            if !is_released || !of(&Subject::Cluster).missed.contains_key(&(bound, kind)) {
+            if !is_released || !of(&Subject::Cluster).missed.contains_key(&(bound.clone(), kind)) {
                 return Change::Worse;
             }
             harms.remove(&Harm::MissedBound);

@@ -115,6 +115,15 @@ impl<'a> Rows<'a> {
     fn vanished(&self) -> Vec<String> {
         let (topics, groups) = Part::all(self.baseline, self.run);
         let mut notes = Vec::new();
+        let inputs = |row: &'a SummaryRow, group: &String| row.details.figures.trials().first()?.inputs.get(group);
+        for group in self.run.details.account.groups.keys() {
+            if let Some((before, after)) = inputs(self.baseline, group).zip(inputs(self.run, group)) {
+                let unread = before
+                    .difference(after)
+                    .filter(|topic| self.run.details.account.topics.contains_key(*topic));
+                notes.extend(unread.map(|topic| format!("group {group} no longer reads {topic}")));
+            }
+        }
         for (kind, count, parts) in [
             ("topic", Count::Acknowledged, topics),
             ("group", Count::Processed, groups),

@@ -63,7 +63,22 @@ impl Comparison {
                 mut notes,
                 is_partial,
             } = common::select(&stored.row, &scenario.row, tolerance);
-            comparison.partial.extend(is_partial.then(|| name.clone()));
+            let is_run = |seed: u64| {
+                scenario
+                    .seeds
+                    .iter()
+                    .any(|(from, until)| (*from..*until).contains(&seed))
+            };
+            let dropped = stored
+                .failures
+                .iter()
+                .find(|failure| !is_run(failure.seed) && scenario.failures.is_empty());
+            notes.extend(
+                dropped.map(|failure| format!("seed {} failed in the baseline, and was not run", failure.seed)),
+            );
+            if is_partial || dropped.is_some() || run.lacks_shards() {
+                comparison.partial.insert(name.clone());
+            }
             if figures.is_empty() && notes.is_empty() {
                 notes.push("not compared: neither run has a figure, since no records were written".to_owned());
             }
@@ -187,11 +202,7 @@ fn run_notes(baseline: &RunSummary, run: &RunSummary, removed: &[String]) -> Vec
         notes.push(format!("{}: removed: only in the baseline", removed.join(", ")));
     }
     for (side, summary) in [("the baseline", baseline), ("this run", run)] {
-        if summary
-            .shards
-            .iter()
-            .any(|(_, of)| usize::from(*of) > summary.shards.len())
-        {
+        if summary.lacks_shards() {
             notes.push(format!("{side} lacks some of its shards"));
         }
     }

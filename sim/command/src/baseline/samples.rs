@@ -189,8 +189,8 @@ impl Samples {
             Some(noise) if size <= noise => Verdict::WithinNoise,
             _ if is_tolerated => Verdict::WithinTolerance,
             None => Verdict::TooFewSeeds,
-            Some(_) if seeds < MANY_SEEDS && size <= scale.slack => Verdict::TooFewSeeds,
             Some(_) if (difference.change() > 0.0) == scale.is_higher_better => Verdict::Better,
+            Some(_) if seeds < MANY_SEEDS && size <= scale.slack => Verdict::TooFewSeeds,
             Some(_) => Verdict::Worse,
         }
     }

@@ -196,6 +196,17 @@ fn a_known_miss_covers_only_its_own_bound_and_magnitude() {
 }
 
 #[test]
+fn a_known_loss_covers_only_its_own_magnitude() {
+    let with = |lost| {
+        let mut results = with_producers(&[("shop", 1)]);
+        results.rows[0].cells[0].figures.lost.records = lost;
+        results
+    };
+    assert_eq!(compared(with(130), &with(13)), "pass");
+    assert_eq!(compared(with(913), &with(13)), "not checked");
+}
+
+#[test]
 fn a_topic_may_be_renamed_but_not_vanish() {
     let with = |weak: &[&str], sound: &[&str]| {
         let cells = Vec::from_iter(weak.iter().map(|name| (*name, &[Harm::Loss][..])));
