@@ -198,7 +198,12 @@ HIDDEN = [
     Change("overshadowed", 3, "a longer session, other seeds", f"{LONGER_SESSION}=18000", has_other_seeds=True),
     Change("overshadowed", 5, "a longer pause of a group", replace=('for = "4s"', 'for = "12s"')),
     Change("overshadowed", 5, "a longer pause of a producer", replace=('"50s", for = "3s"', '"50s", for = "9s"')),
-    Change("overshadowed", 5, "a longer stop", replace=('for = "3s", stop = "leader of orders/0"', 'for = "12s", stop = "all"')),
+    Change(
+        "overshadowed",
+        5,
+        "a longer stop",
+        replace=('for = "3s", stop = "leader of orders/0"', 'for = "12s", stop = "all"'),
+    ),
     Change("overshadowed", 5, "a slower group", "workers.search.processing=60ms"),
     Change("overshadowed", 5, "a slower service", "services.db.latency=80ms"),
     Change("overshadowed", 3, "a longer linger", "producers.shop.config.linger.ms=300"),

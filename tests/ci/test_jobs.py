@@ -19,6 +19,8 @@ BASELINE, WORKFLOW, PIPELINE = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/ci
 SCENARIO = """
 duration = "3s"
 cluster.brokers = 1
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 20 }]
 programs = [{ name = "job", command = "sh job.sh" }]
 faults = [{ at = "2s", for = "100ms", pause = "broker 1" }]
 """

@@ -198,7 +198,7 @@ impl Controller {
             // It reads no metadata, so it does not wait for a commit.
             Request::DescribeQuorum(_) => return ctx.out.respond(reply_to, quorum.describe(ctx.wall).into()),
             Request::AllocateProducerIds(body) => brokers::allocate_producer_ids(&view, body),
-            other => return ctx.out.refuse(reply_to, &other, ErrorCode::InvalidRequest),
+            other => return ctx.out.refuse(reply_to, other, ErrorCode::InvalidRequest),
         };
         match active.commit(ctx, quorum, &decision.records) {
             // Leadership is gone, and the fact that says so is on its way.
