@@ -102,7 +102,7 @@ impl Lint<'_> {
     fn batch_size(&mut self, path: &str, group: &ProducerGroup) {
         let size = group.least_batch_size().max(group.config.batch_size.into());
         let mut topics = group.topics.iter().filter_map(|name| self.scenario.topic(name));
-        if let Some(topic) = topics.find(|topic| size > topic.config.segment_bytes.into())
+        if let Some(topic) = topics.find(|topic| size > topic.config.segment_bytes)
             && !self.expects_failed_sends()
         {
             let message = format!(
