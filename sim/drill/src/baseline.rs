@@ -13,11 +13,14 @@ use crate::cure::Cure;
 use crate::kind::Kind;
 use crate::results::{Cause, Cell, Harm, Results, Subject, Suspect};
 
+/// A setting, and the client that has it.
+type OwnedSetting<'a> = (&'a str, Option<&'a str>);
+
 /// What a baseline knows of one subject.
 #[derive(Default)]
 struct Known<'a> {
     /// By setting and owner: the harms that it caused, and its worst grade.
-    settings: BTreeMap<(&'a str, Option<&'a str>), (BTreeSet<Harm>, u64)>,
+    settings: BTreeMap<OwnedSetting<'a>, (BTreeSet<Harm>, u64)>,
     /// The harms of each kind of failure, and whether all of them had a cause.
     kinds: BTreeMap<Kind, (BTreeSet<Harm>, bool)>,
     /// By bound and kind of failure: the highest amount.
