@@ -117,7 +117,7 @@ fn no_swarm_draws_a_batch_that_exceeds_a_segment() {
                     .topics
                     .iter()
                     .filter(|topic| producers.topics.contains(&topic.name));
-                if topics.any(|topic| u64::from(producers.config.batch_size) > u64::from(topic.config.segment_bytes)) {
+                if topics.any(|topic| u64::from(producers.config.batch_size) > topic.config.segment_bytes) {
                     doomed.insert(format!("{}: {}", swarm.name, producers.name));
                 }
             }
