@@ -104,30 +104,26 @@ fn a_fault_is_tested_only_if_it_can_affect_the_load(place: &Place) {
 }
 
 fn records_that_went_elsewhere_or_were_never_sent_are_no_load(place: &Place) {
-    let with = |faults: &str, flags: &str| {
-        place.write("shop.toml", &format!("{SHOP}faults = [{faults}]"));
-        place
-            .real(&format!("{RUN} --no-keep {flags}"))
-            .out
-            .matches("it met no load")
-            .count()
+    let with = |faults: &str, keys: u32| {
+        let scenario = SHOP.replace("config = {", "partitions = 3, config = {");
+        place.write("shop.toml", &format!("{scenario}faults = [{faults}]"));
+        let keys = format!("--set producers.shop.keys={{distribution='uniform',count={keys}}}");
+        let said = place.real(&format!("{RUN} --no-keep {keys}"));
+        let idle = said.out.matches("it met no load").count();
+        said.ended(if idle > 0 { 2 } else { 0 });
+        idle
     };
     let pause =
         |partition| format!("{{ at = '2{partition}s', for = '500ms', pause = 'leader of orders/{partition}' }}");
     let of_each = [0, 1, 2].map(pause).join(", ");
-    for (keys, idle) in [(1, 2), (100, 0)] {
-        let keys = format!("--set producers.shop.keys={{distribution='uniform',count={keys}}}");
-        assert_eq!(
-            with(&of_each, &format!("--set topics.orders.partitions=3 {keys}")),
-            idle
-        );
-    }
+    assert_eq!(with(&of_each, 1), 2);
+    assert_eq!(with(&of_each, 100), 0);
     for (length, idle) in [("30s", 1), ("5s", 0)] {
         let faults = format!(
             "{{ at = '10s', for = '{length}', kill = 'client shop/1' }}, {}",
             pause(0)
         );
-        assert_eq!(with(&faults, "--no-plots"), idle);
+        assert_eq!(with(&faults, 100), idle);
     }
 }
 
