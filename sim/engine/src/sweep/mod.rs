@@ -12,6 +12,8 @@ pub mod failures;
 pub mod identity;
 mod judge;
 pub mod keep;
+#[doc(hidden)]
+pub mod luck;
 pub mod pool;
 pub mod seed;
 pub mod story;

@@ -4,6 +4,7 @@ use reports::run::{FailureSummary, ScenarioSummary};
 use reports::summary::{Expected, SummaryRow};
 
 use super::failures::rank;
+use super::luck;
 use super::tally::Tally;
 use crate::scenario::Scenario;
 use crate::scenario::notes::quick_notes;
@@ -78,7 +79,13 @@ pub fn summarize(
             measures: tally.measures.clone().into_iter().collect(),
             latencies: tally.latencies.clone(),
             expected: expected.collect(),
-            important_notes: notes.important.iter().cloned().chain(advice(scenario, tally)).collect(),
+            important_notes: notes
+                .important
+                .iter()
+                .cloned()
+                .chain(advice(scenario, tally))
+                .chain(luck::notes(scenario, &tally.details.requirements))
+                .collect(),
             coverage: tally.coverage.clone(),
             details: tally.details.clone(),
             ..SummaryRow::new(&scenario.name)
