@@ -49,9 +49,19 @@ pub(crate) struct Script {
 impl Script {
     /// `owners` has workers that own a partition at `start`.
     pub fn of(failure: &Failure, scenario: &Scenario, start: Duration, owners: &BTreeSet<String>) -> Script {
+        Script::aimed(failure, failure.nodes(), scenario, start, owners)
+    }
+
+    /// The same for other `nodes` than those of the failure's domain, such as a partition's leader.
+    pub fn aimed(
+        failure: &Failure,
+        nodes: Target,
+        scenario: &Scenario,
+        start: Duration,
+        owners: &BTreeSet<String>,
+    ) -> Script {
         let timeouts = Timeouts::of(scenario);
         let length = timeouts.failover(failure.kind) + OUTLAST;
-        let nodes = failure.nodes();
         let isolated = Partition(vec![vec![nodes.clone()]]);
         let has_peers = scenario.cluster.brokers + scenario.cluster.dedicated_controllers > 1;
         let mut script = Script {
@@ -61,7 +71,15 @@ impl Script {
         let down = |nodes| -> Fault {
             match failure.kind {
                 Kind::DiskLoss | Kind::LagAndDiskLoss => Wipe(nodes).into(),
-                Kind::LagAndCrash if loses_disk(scenario, failure.domain.brokers[0]) => Wipe(nodes).into(),
+                Kind::LagAndCrash
+                    if failure
+                        .domain
+                        .brokers
+                        .iter()
+                        .any(|broker| loses_disk(scenario, *broker)) =>
+                {
+                    Wipe(nodes).into()
+                }
                 _ => Kill(nodes).into(),
             }
         };
