@@ -96,6 +96,8 @@ pub enum Kind {
     Scenario,
     /// The shards of a merged run, which must all be there.
     Shards,
+    /// A weakened setting, which a suite must notice if it does harm.
+    Weakening,
 }
 
 /// How a requirement ended, from good to bad.
@@ -429,6 +431,7 @@ impl fmt::Display for Kind {
             Kind::Failure => "failure",
             Kind::Scenario => "scenario",
             Kind::Shards => "shards",
+            Kind::Weakening => "weakening",
         })
     }
 }

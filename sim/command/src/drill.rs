@@ -259,7 +259,7 @@ fn finish(conclusion: Conclusion, results: &Results, publish: &Publish, strict: 
     exit
 }
 
-fn refusal(error: impl ToString) -> PlanError {
+pub fn refusal(error: impl ToString) -> PlanError {
     PlanError::Host(io::Error::other(terminal_lines(&error.to_string())))
 }
 
@@ -268,7 +268,7 @@ fn report(error: &PlanError, voice: &mut Voice) -> Exit {
     error.exit()
 }
 
-fn end(result: Result<Exit, PlanError>, mut voice: Voice) -> Exit {
+pub fn end(result: Result<Exit, PlanError>, mut voice: Voice) -> Exit {
     let exit = result.unwrap_or_else(|error| report(&error, &mut voice));
     voice.end(exit)
 }

@@ -30,6 +30,7 @@ mod lint;
 mod live;
 mod meanings;
 mod merge;
+mod mutate;
 mod nearby;
 mod overrides;
 mod plan;
@@ -143,6 +144,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
         Verb::Why(args) => diagnose::why(args, &host),
         Verb::Confirm(args) => confirm::confirm(args, &host),
         Verb::Drill(args) => drill::drill(args, &host),
+        Verb::Mutate(args) => mutate::mutate(args, &host),
         Verb::Hunt(args) => hunt::hunt(args, &host),
         Verb::Serve(args) => live::serve(args, &host),
         Verb::Exec(args) => live::exec(args, &host),

@@ -90,7 +90,8 @@ impl Publish {
         self.write_for_ci(junit, &output::markdown(results), &output::annotations(results), voice)
     }
 
-    fn write_for_ci(
+    /// Writes what the flags ask for, and nothing to the folder.
+    pub fn write_for_ci(
         &self,
         junit: impl FnOnce() -> io::Result<String>,
         markdown: &str,

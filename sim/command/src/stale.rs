@@ -30,7 +30,7 @@ use crate::recording::RECORD;
 pub const JUNIT: &str = "junit.xml";
 
 /// The verbs that end with a verdict on a whole folder. The others only add trials to one.
-const VERBS: [&str; 7] = ["run", "exec", "serve", "hunt", "drill", "confirm", "merge"];
+const VERBS: [&str; 8] = ["run", "exec", "serve", "hunt", "drill", "mutate", "confirm", "merge"];
 
 /// Ends a Markdown page while its command runs. The page is shared with other commands, so it cannot be removed.
 const PENDING: &str = "\n## trial: not finished\n\nA command started, and wrote no results. Those above are older.\n\n";

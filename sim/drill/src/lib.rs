@@ -29,6 +29,7 @@ mod kind;
 mod layout;
 mod live;
 mod load;
+pub mod mutate;
 pub mod operation;
 pub mod output;
 mod placement;

@@ -38,6 +38,7 @@ mod labels;
 mod laws;
 mod libraries;
 mod live;
+mod mutate;
 mod names;
 mod operations;
 mod ordinary;
@@ -120,6 +121,7 @@ fn main() -> ExitCode {
         earlier::TESTS,
         judging::TESTS,
         requirements::TESTS,
+        mutate::TESTS,
         verdicts::TESTS,
         released::TESTS,
         releases::TESTS,

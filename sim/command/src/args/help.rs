@@ -7,7 +7,7 @@ use crate::exit::Exit;
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("Write a scenario", &["init", "lint", "list", "explain"]),
-    ("Run trials", &["run", "play", "drill", "hunt", "capacity"]),
+    ("Run trials", &["run", "play", "drill", "mutate", "hunt", "capacity"]),
     ("Understand a failure", &["replay", "shrink", "why", "confirm"]),
     ("Serve a cluster to your own tests", &["serve", "fault"]),
     ("Use stored results", &["report", "merge", "acls"]),
@@ -25,6 +25,7 @@ Examples:
   trial run scenario.toml --trials 100        run it with 100 seeds
   trial replay scenario.toml --seed 7         look into one of them
   trial drill scenario.toml                   find which failures it survives
+  trial mutate scenario.toml                  find which weak settings it would miss
 
   trial init --exec -- python3 service.py     write a scenario for your service
   trial run scenario.toml --exec              run the service once

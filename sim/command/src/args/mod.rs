@@ -5,6 +5,7 @@ pub mod drill;
 mod help;
 pub mod hunt;
 pub mod live;
+pub mod mutate;
 
 use core::time::Duration;
 use std::ffi::OsString;
@@ -33,6 +34,7 @@ use diagnose::{ConfirmArgs, ShrinkArgs, WhyArgs};
 use drill::DrillArgs;
 use hunt::HuntArgs;
 use live::{ExecArgs, FaultArgs, ServeArgs};
+use mutate::MutateArgs;
 
 /// The scenario's file name when `trial init` is given a folder, or nothing.
 pub const SCENARIO_FILE: &str = "scenario.toml";
@@ -145,6 +147,8 @@ pub enum Verb {
     Play(PlayArgs),
     /// Find which standard failures a cluster survives, and verify a cure for each weakness
     Drill(DrillArgs),
+    /// Find which weakened settings a suite would not notice, and write the missing scenarios
+    Mutate(MutateArgs),
     /// Repeat one trial from its seed or its recording, and print what happened
     Replay(ReplayArgs),
     /// Reduce a failed trial to a small scenario file that fails in the same way

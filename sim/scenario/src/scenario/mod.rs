@@ -105,6 +105,8 @@ pub use envelopes::{Envelope, Envelopes};
 pub use evidence::Evidence;
 pub use expectation::{Bounds, CountBounds, Expectation};
 pub use failure::Failure;
+#[doc(hidden)]
+pub use faults::write as write_fault;
 pub use filter::Filter;
 pub use groups::GroupSettings;
 pub use hardware::{Hardware, Network};

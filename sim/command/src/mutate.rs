@@ -1,0 +1,118 @@
+//! `trial mutate`.
+
+use core::ops::Range;
+use std::sync::{Mutex, PoisonError};
+
+use reports::escape::terminal;
+use reports::requirements::Listing;
+use sim_drill::mutate::{self, Finding, Options, Report};
+use sim_engine::runner::{Outcome, Wanted};
+use sim_engine::sweep::engine::{Engine, Job};
+use sim_engine::sweep::keep::Store;
+use sim_engine::sweep::tally::Tally;
+use sim_engine::sweep::wall::Stopwatch;
+use sim_scenario::scenario::Scenario;
+
+use crate::args::mutate::MutateArgs;
+use crate::conclusion::{Conclusion, say_not_checked};
+use crate::drill::{end, refusal};
+use crate::exit::Exit;
+use crate::overrides::Overrides;
+use crate::plan::{self, NEEDS_EXEC, PlanError};
+use crate::progress::Progress;
+use crate::publish::Publish;
+use crate::shard::Shard;
+use crate::voice::Voice;
+use crate::watchdog::Watchdog;
+use crate::{Host, wall};
+
+pub fn mutate(args: &MutateArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(args.json, args.quiet);
+    let result = run(args, host, &mut voice);
+    end(result, voice)
+}
+
+fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanError> {
+    let selected = plan::selected(plan::load_all(&args.paths, &Overrides::default())?, &args.filters)?;
+    let (skipped, suite): (Vec<_>, Vec<_>) = selected.into_iter().partition(|file| plan::needs_exec(&file.scenario));
+    let mut options = Options::default();
+    options.seeds = args.seeds.as_ref().map(|seeds| seeds.0.clone());
+    if let Some(seeds) = options.seeds.as_ref().filter(|seeds| seeds.is_empty()) {
+        return Err(PlanError::NoSeeds(seeds.start));
+    }
+    options.shard = args.shard.map(Shard::numbers);
+    options.accepted.clone_from(&args.accept);
+    options.is_dry_run = args.no_write;
+
+    let clock = Stopwatch::start();
+    let progress = Mutex::new(Progress::new(None, voice.terminal, voice.is_quiet()));
+    let watchdog = Watchdog::new(None);
+    // No trial is kept, so this folder is never made.
+    let store = Store::by_time(wall::now);
+    let mut troubles = Vec::new();
+    let mut trials = |scenario: &Scenario, seeds: Range<u64>, each: &mut dyn FnMut(&Outcome)| {
+        if clock.elapsed() >= args.time {
+            return false;
+        }
+        let engine = Engine {
+            scenarios: vec![scenario],
+            executor: &host.simulator,
+            around: &|job, execute| {
+                let watched = watchdog.watch(scenario, job.seed, false);
+                let gauge = Some(&*watched.gauge);
+                execute(Wanted { gauge, ..job.wanted() })
+            },
+            evidence: |_| String::new(),
+            threads: plan::threads(args.jobs),
+            store: &store,
+            per_signature: 0,
+            at_most: 0,
+            keeps_expected: false,
+            keeps_all: false,
+            is_last: &|_, outcome| !outcome.judgement.word.is_as_expected(),
+        };
+        let jobs = seeds.map(|seed| Job { seed, ..Job::default() });
+        let swept = engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
+            each(&finished.outcome);
+            let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+            progress.trial(&scenario.name, &finished.outcome, finished.wall);
+        });
+        troubles.extend(swept.troubles);
+        true
+    };
+    let report = watchdog.patrolled(&progress, || mutate::mutate(&suite, &options, &mut trials));
+    progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
+    let mut report = report.map_err(refusal)?;
+    report.not_run = plan::not_run(&skipped, NEEDS_EXEC);
+
+    let mut conclusion = conclude(&report, voice);
+    let publish = Publish::new(&args.publish, None, None, host);
+    let written = publish.write_for_ci(|| report.junit(), &report.markdown(), &report.annotations(), voice);
+    let errors = troubles.iter().map(ToString::to_string);
+    for error in errors.chain(written.err().map(|error| error.to_string())) {
+        voice.report(terminal(&format!("error: {error}")));
+        conclusion.worsen(Exit::Internal);
+    }
+    Ok(conclusion.finish(args.strict, voice))
+}
+
+fn conclude(report: &Report, voice: &mut Voice) -> Conclusion {
+    voice.json(report);
+    for line in report.table().lines().iter().filter(|_| !report.rows.is_empty()) {
+        voice.say(terminal(line.trim_end()));
+    }
+    say_not_checked(&Listing::of(report.not_run.clone()), voice);
+    for path in &report.written {
+        voice.say(terminal(&format!("wrote {}", path.display())));
+    }
+    let requirements = report.requirements();
+    let not_checked = requirements.not_checked().count();
+    let (exit, word) = if report.count(Finding::Missed) > 0 {
+        (Exit::Violation, "failed")
+    } else if not_checked > 0 && not_checked == requirements.iter().count() {
+        (Exit::Inconclusive, "inconclusive")
+    } else {
+        (Exit::AsExpected, "passed")
+    };
+    Conclusion::new(exit, Listing::of(requirements)).stated(format!("{word}: {}", report.headline()))
+}

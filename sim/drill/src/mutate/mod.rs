@@ -1,0 +1,445 @@
+//! `trial mutate`: weakens one setting at a time, and looks for a failure that shows what a suite does not.
+//!
+//! ```text
+//! suite ─▶ weakenings ─▶ its own trials ─▶ caught
+//!                              └─▶ standard failures ─▶ missed, with a new scenario │ not forbidden │ harmless here
+//! ```
+
+mod output;
+mod trials;
+mod variant;
+mod weakenings;
+
+use core::ops::Range;
+use core::str::FromStr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use reports::escape::printable;
+use reports::requirements::{Kind as RequirementKind, Status};
+use sim_engine::load::files::{self, Loaded};
+use sim_engine::runner::outcome::Limit;
+use sim_history::verdict::Check;
+use sim_scenario::faults::Target;
+use sim_scenario::toml_file::writer::{commented, texts};
+
+pub use self::output::{Finding, Report, Row};
+pub use self::trials::Trials;
+use self::trials::{Mutant, Run, run_each, weakened};
+use self::variant::Variant;
+use self::weakenings::Weakening;
+use crate::kind::Kind;
+
+/// A failure is tried with this many of a file's seeds.
+const SEARCH_SEEDS: u64 = 3;
+/// A scenario is written only if it passes this many seeds, or all of its own if it has more.
+const SOUND_SEEDS: u64 = 10;
+
+/// `acks:metrics=these records may be lost`
+#[derive(Clone, Debug)]
+pub struct Acceptance {
+    weakening: String,
+    owner: Option<String>,
+    reason: String,
+}
+
+impl FromStr for Acceptance {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Acceptance, String> {
+        let Some((what, reason)) = text.split_once('=').filter(|(_, reason)| !reason.trim().is_empty()) else {
+            return Err("give a reason, as in `acks:metrics=these records may be lost`".to_owned());
+        };
+        let (weakening, owner) = what
+            .split_once(':')
+            .map_or((what, None), |(name, owner)| (name, Some(owner)));
+        let names = weakenings::ALL.map(|weakening| weakening.name);
+        if !names.contains(&weakening.trim()) {
+            return Err(format!("the weakenings are {}", names.join(", ")));
+        }
+        Ok(Acceptance {
+            weakening: weakening.trim().to_owned(),
+            owner: owner.map(|owner| owner.trim().to_owned()),
+            reason: reason.trim().to_owned(),
+        })
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// They replace each file's own.
+    pub seeds: Option<Range<u64>>,
+    /// `(m, n)` for `--shard m/n`.
+    pub shard: Option<(u16, u16)>,
+    pub accepted: Vec<Acceptance>,
+    /// Whether the new scenarios are only named.
+    pub is_dry_run: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MutateError {
+    #[error("{0} fails as it is, by {1}\n  hint: make `trial run` pass first, or leave the file out with `-E`")]
+    Red(String, String),
+    #[error("{0} has no verdict as it is: {1}")]
+    Undecided(String, String),
+    #[error("failed to write {}: {}\n  hint: `--no-write` only reports", .0.display(), .1)]
+    Write(PathBuf, io::Error),
+}
+
+/// A variant of one of the suite's files, which passes as it is.
+struct Candidate {
+    base: usize,
+    variant: Variant,
+    file: Loaded,
+    run: Run,
+}
+
+/// A candidate that exposes some weakenings.
+struct NewScenario {
+    candidate: usize,
+    path: PathBuf,
+    exposed: BTreeSet<String>,
+}
+
+struct Search<'a, 'b> {
+    suite: &'a [Loaded],
+    options: &'a Options,
+    trials: Trials<'b>,
+    /// Candidates are read from files, since only those can include others.
+    scratch: &'a Path,
+    candidates: Vec<Candidate>,
+    /// The index of each variant's candidate, or why it has none.
+    tried: BTreeMap<(usize, Variant), Result<usize, String>>,
+    new_scenarios: Vec<NewScenario>,
+}
+
+/// Mutates a suite of simulated scenarios, and writes the missing ones beside them.
+pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result<Report, MutateError> {
+    let scratch = tempfile::tempdir().map_err(|error| MutateError::Write(std::env::temp_dir(), error))?;
+    let mut search = Search {
+        suite,
+        options,
+        trials,
+        scratch: scratch.path(),
+        candidates: Vec::new(),
+        tried: BTreeMap::new(),
+        new_scenarios: Vec::new(),
+    };
+    let mut originals = Vec::new();
+    for file in suite {
+        let name = || file.scenario.name.clone();
+        let run = Run::of(&file.scenario, search.seeds(file), search.trials);
+        let run = run.map_err(|why| MutateError::Undecided(name(), why))?;
+        if let Some(failure) = run.failure {
+            return Err(MutateError::Red(name(), failure));
+        }
+        originals.push(run);
+    }
+    let mut report = Report::new();
+    let (shard, shards) = options.shard.unwrap_or((1, 1));
+    for weakening in weakenings::ALL
+        .iter()
+        .skip(usize::from(shard) - 1)
+        .step_by(shards.into())
+    {
+        report.rows.extend(search.rows(weakening, &originals));
+    }
+    for new in search.new_scenarios.iter().filter(|_| !options.is_dry_run) {
+        let written = search.write(new);
+        written.map_err(|error| MutateError::Write(new.path.clone(), error))?;
+        report.written.push(new.path.clone());
+    }
+    Ok(report)
+}
+
+/// The rows of one weakening, by owner.
+struct Rows(BTreeMap<String, Row>);
+
+impl Rows {
+    /// Keeps the finding that says more.
+    fn note(&mut self, mutant: &Mutant, finding: Finding, detail: String) {
+        let row = self.0.get_mut(&mutant.owner).expect("each mutant has a row");
+        if finding > row.result {
+            (row.result, row.detail) = (finding, detail);
+            row.set = mutant.assignments.iter().map(|one| one.as_str().to_owned()).collect();
+        }
+    }
+
+    fn undecided<'a>(&self, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
+        Vec::from_iter(
+            mutants
+                .iter()
+                .filter(|mutant| self.0[&mutant.owner].result < Finding::Missed),
+        )
+    }
+}
+
+impl Search<'_, '_> {
+    fn seeds(&self, file: &Loaded) -> Range<u64> {
+        self.options.seeds.as_ref().unwrap_or(&file.scenario.seeds).clone()
+    }
+
+    fn search_seeds(&self, file: &Loaded) -> Range<u64> {
+        let seeds = self.seeds(file);
+        seeds.start..seeds.end.min(seeds.start.saturating_add(SEARCH_SEEDS))
+    }
+
+    fn rows(&mut self, weakening: &Weakening, originals: &[Run]) -> Vec<Row> {
+        let mut rows = Rows(BTreeMap::new());
+        let mut mutants = Vec::new();
+        for file in self.suite {
+            let mut own = Vec::new();
+            for edit in (weakening.edits)(&file.scenario) {
+                let mutant = Mutant::new(file, &edit);
+                let row = rows.0.entry(edit.owner.clone());
+                let row = row.or_insert_with(|| Row::new(weakening.name, &edit.owner, mutant.as_ref()));
+                if mutant.is_none() && row.result < Finding::NotChecked {
+                    (row.result, row.detail) = (Finding::NotChecked, format!("{} refuses it", file.scenario.name));
+                }
+                own.extend(mutant);
+            }
+            mutants.push(own);
+        }
+        for ((file, own), original) in self.suite.iter().zip(&mutants).zip(originals) {
+            for (mutant, run) in run_each(file, &rows.undecided(own), &self.seeds(file), self.trials) {
+                match run {
+                    Ok(Run {
+                        failure: Some(failure), ..
+                    }) => {
+                        rows.note(
+                            mutant,
+                            Finding::Caught,
+                            format!("by {failure} in {}", file.scenario.name),
+                        );
+                    }
+                    Ok(run) => self.note_harm(&mut rows, mutant, file, &run, original, ""),
+                    Err(why) => rows.note(mutant, Finding::NotChecked, why),
+                }
+            }
+        }
+        for accepted in self
+            .options
+            .accepted
+            .iter()
+            .filter(|one| one.weakening == weakening.name)
+        {
+            for mutant in mutants.iter().flatten() {
+                if accepted.owner.as_ref().is_none_or(|owner| *owner == mutant.owner) {
+                    rows.note(mutant, Finding::Accepted, accepted.reason.clone());
+                }
+            }
+        }
+        // Files with the same limits would give the same answer, so the shortest stands for them.
+        let mut bases = Vec::from_iter(0..self.suite.len());
+        bases.sort_by_key(|base| self.suite[*base].scenario.duration);
+        let mut searched = Vec::new();
+        for base in bases {
+            let owners = Vec::from_iter(mutants[base].iter().map(|mutant| &mutant.owner));
+            let question = (Limit::all(&self.suite[base].scenario), owners);
+            if !searched.contains(&question) {
+                self.search(weakening, base, &mutants[base], &mut rows);
+                searched.push(question);
+            }
+        }
+        rows.0.into_values().collect()
+    }
+
+    /// Tries the scenarios that are to be written anyway, and then the weakening's own failures.
+    fn search(&mut self, weakening: &Weakening, base: usize, mutants: &[Mutant], rows: &mut Rows) {
+        let earlier = Vec::from_iter(self.new_scenarios.iter().map(|new| new.candidate));
+        for candidate in earlier {
+            if self.candidates[candidate].base == base {
+                self.try_candidate(candidate, &rows.undecided(mutants), rows);
+            }
+        }
+        let mut aims: Vec<&Target> = Vec::new();
+        for mutant in mutants {
+            if !aims.contains(&&mutant.aim) {
+                aims.push(&mutant.aim);
+            }
+        }
+        for &kind in weakening.failures {
+            let is_aimed = kind != Kind::LostResponses && !kind.hits_consumers();
+            for aim in aims.iter().take(if is_aimed { aims.len() } else { 1 }) {
+                let mut undecided = rows.undecided(mutants);
+                undecided.retain(|mutant| !is_aimed || mutant.aim == **aim);
+                match self.candidate(base, kind, aim, &undecided) {
+                    Some(Ok(candidate)) => self.try_candidate(candidate, &undecided, rows),
+                    Some(Err(why)) => {
+                        for mutant in undecided {
+                            rows.note(mutant, Finding::NotChecked, why.clone());
+                        }
+                    }
+                    None => {}
+                }
+            }
+        }
+    }
+
+    fn try_candidate(&mut self, index: usize, mutants: &[&Mutant], rows: &mut Rows) {
+        let seeds = self.search_seeds(&self.candidates[index].file);
+        for (mutant, run) in run_each(&self.candidates[index].file, mutants, &seeds, self.trials) {
+            let Candidate {
+                base,
+                variant,
+                run: original,
+                ..
+            } = &self.candidates[index];
+            let when = format!(" when {}", variant.title);
+            match run {
+                Ok(Run {
+                    failure: Some(failure), ..
+                }) => match self.adopt(index) {
+                    Ok(new) => {
+                        new.exposed.insert(format!("{} in {}", mutant.text, mutant.owner));
+                        rows.note(mutant, Finding::Missed, format!("it breaks {failure}{when}"));
+                        rows.0.get_mut(&mutant.owner).expect("each mutant has a row").scenario = Some(new.path.clone());
+                    }
+                    Err(why) => rows.note(mutant, Finding::NotChecked, why),
+                },
+                Ok(run) => self.note_harm(rows, mutant, &self.suite[*base], &run, original, &when),
+                Err(why) => rows.note(mutant, Finding::NotChecked, why),
+            }
+        }
+    }
+
+    fn note_harm(&self, rows: &mut Rows, mutant: &Mutant, file: &Loaded, run: &Run, original: &Run, when: &str) {
+        let is_limited = |count: &_| file.scenario.counts_at_most.contains_key(count);
+        if let Some(count) = run
+            .new_harm(original, &mutant.subjects)
+            .filter(|count| !is_limited(count))
+        {
+            let forbid = [&file.scenario.forbid[..], &[count.key().to_owned()]].concat();
+            let path = file.path.display();
+            let detail = format!(
+                "{} records{when}; in {path}, write `forbid = {}`",
+                count.name(),
+                texts(&forbid)
+            );
+            rows.note(mutant, Finding::NotForbidden, detail);
+        }
+    }
+
+    /// The candidate for a failure. It is `None` if there is nothing to try.
+    fn candidate(
+        &mut self,
+        base: usize,
+        kind: Kind,
+        aim: &Target,
+        mutants: &[&Mutant],
+    ) -> Option<Result<usize, String>> {
+        let file = &self.suite[base];
+        let weakened = weakened(file, mutants).ok().filter(|_| !mutants.is_empty())?;
+        let key = (base, Variant::new(&file.scenario, &weakened, kind, aim)?);
+        if !self.tried.contains_key(&key) {
+            let index = self.sound_candidate(base, key.1.clone()).map(|candidate| {
+                self.candidates.push(candidate);
+                self.candidates.len() - 1
+            });
+            self.tried.insert(key.clone(), index);
+        }
+        Some(self.tried[&key].clone())
+    }
+
+    /// Waives the requirements that the file cannot keep in a failure, since the others may still tell it from a mutant.
+    fn sound_candidate(&mut self, base: usize, whole: Variant) -> Result<Candidate, String> {
+        let mut forbid = self.suite[base].scenario.forbid.clone();
+        let mut drops_measures = false;
+        let mut variant = whole.clone();
+        loop {
+            let file = self.load(base, &variant)?;
+            let run = Run::of(&file.scenario, self.search_seeds(&file), self.trials)?;
+            let Some(failure) = &run.failure else {
+                // The file's own faults come first, and need not be tested.
+                let is_added = |name: &str| {
+                    name.split(' ').next().and_then(|number| number.parse().ok())
+                        > Some(self.suite[base].scenario.faults.len())
+                };
+                let idle = run
+                    .requirements
+                    .not_checked()
+                    .find(|one| one.kind == RequirementKind::Fault && is_added(&one.name));
+                if let Some(idle) = idle {
+                    return Err(format!("nothing is tested when {}: {}", variant.title, idle.reason));
+                }
+                return Ok(Candidate {
+                    base,
+                    variant,
+                    file,
+                    run,
+                });
+            };
+            for missed in run.requirements.iter().filter(|one| one.status == Status::Missed) {
+                drops_measures |= missed.kind == RequirementKind::Measure;
+                let title = |id: &String| Check::from_name(id).map_or_else(|| id.clone(), Check::title);
+                forbid.retain(|id| missed.kind != RequirementKind::Forbid || title(id) != missed.name);
+            }
+            let is_narrower = forbid != self.suite[base].scenario.forbid;
+            let waiving = whole.waiving(is_narrower.then_some(&forbid), drops_measures);
+            if waiving == variant {
+                return Err(format!("the file itself breaks {failure} when {}", variant.title));
+            }
+            variant = waiving;
+        }
+    }
+
+    fn load(&self, base: usize, variant: &Variant) -> Result<Loaded, String> {
+        let path = self.scratch.join(variant.kind.name()).with_extension("toml");
+        let included =
+            fs::canonicalize(&self.suite[base].path).map_err(|_| "only a file can be included".to_owned())?;
+        fs::write(&path, variant.text(&included.to_string_lossy())).map_err(|error| error.to_string())?;
+        files::load_one(&path).map_err(|_| format!("the file cannot be extended so that {}", variant.title))
+    }
+
+    /// Makes a candidate a new scenario, unless further seeds show that it fails by itself.
+    fn adopt(&mut self, index: usize) -> Result<&mut NewScenario, String> {
+        if let Some(known) = self.new_scenarios.iter().position(|new| new.candidate == index) {
+            return Ok(&mut self.new_scenarios[known]);
+        }
+        let Candidate {
+            base, variant, file, ..
+        } = &self.candidates[index];
+        let seeds = self.seeds(file);
+        let further = self.search_seeds(file).end..seeds.end.max(seeds.start.saturating_add(SOUND_SEEDS));
+        if let Some(failure) = Run::of(&file.scenario, further, self.trials)?.failure {
+            return Err(format!(
+                "in some seeds, the file itself breaks {failure} when {}",
+                variant.title
+            ));
+        }
+        let included = &self.suite[*base].path;
+        let stem = included.file_stem().unwrap_or_default().to_string_lossy();
+        let mut paths = (1..).map(|number| {
+            let suffix = if number == 1 {
+                String::new()
+            } else {
+                format!("-{number}")
+            };
+            included.with_file_name(format!("{stem}-{}{suffix}.toml", variant.kind.name()))
+        });
+        let is_free = |path: &PathBuf| {
+            fs::symlink_metadata(path).is_err() && self.new_scenarios.iter().all(|new| new.path != *path)
+        };
+        self.new_scenarios.push(NewScenario {
+            candidate: index,
+            path: paths.find(is_free).expect("the numbers do not end"),
+            exposed: BTreeSet::new(),
+        });
+        Ok(self.new_scenarios.last_mut().expect("one was just added"))
+    }
+
+    fn write(&self, new: &NewScenario) -> io::Result<()> {
+        let Candidate { base, variant, .. } = &self.candidates[new.candidate];
+        let included = self.suite[*base].path.file_name().unwrap_or_default().to_string_lossy();
+        let exposed = Vec::from_iter(new.exposed.iter().map(|one| format!("- {}\n", printable(one)))).concat();
+        let comment = commented(&format!(
+            "This fails with each of these settings, which the included file lets pass:\n{exposed}"
+        ));
+        let mut file = OpenOptions::new().write(true).create_new(true).open(&new.path)?;
+        file.write_all((comment + &variant.text(&included)).as_bytes())
+    }
+}

@@ -1,0 +1,186 @@
+//! The results of `trial mutate`, as a table, JSON and JUnit XML.
+
+use std::io;
+use std::path::PathBuf;
+
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
+use reports::escape::{github_data, printable};
+use reports::numbers::counted;
+use reports::requirements::{Kind, Requirement, Requirements, Status};
+use reports::table::{Cell, Table};
+use serde::Serialize;
+
+use super::trials::Mutant;
+
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Report {
+    pub schema_version: u32,
+    #[serde(rename = "weakenings")]
+    pub rows: Vec<Row>,
+    /// The scenarios that were added to the suite.
+    pub written: Vec<PathBuf>,
+    /// The scenarios that were left out.
+    pub not_run: Requirements,
+}
+
+/// One weakening of one topic or client.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Row {
+    pub name: &'static str,
+    pub owner: String,
+    /// `acks=1`, in the terms of the client's library.
+    pub setting: String,
+    /// The values of `--set` that apply it.
+    pub set: Vec<String>,
+    pub result: Finding,
+    pub detail: String,
+    /// The new scenario that catches it.
+    pub scenario: Option<PathBuf>,
+}
+
+/// Of two findings on one weakening, the later one stands.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Finding {
+    Harmless,
+    NotChecked,
+    /// It does a harm that no requirement forbids.
+    NotForbidden,
+    Missed,
+    Accepted,
+    Caught,
+}
+
+impl Finding {
+    fn words(self) -> &'static str {
+        match self {
+            Finding::Harmless => "harmless here",
+            Finding::NotChecked => "not checked",
+            Finding::NotForbidden => "not forbidden",
+            Finding::Missed => "missed",
+            Finding::Accepted => "accepted",
+            Finding::Caught => "caught",
+        }
+    }
+}
+
+impl Row {
+    pub(super) fn new(name: &'static str, owner: &str, mutant: Option<&Mutant>) -> Row {
+        let assignments = mutant.iter().flat_map(|mutant| &mutant.assignments);
+        Row {
+            name,
+            owner: owner.to_owned(),
+            setting: mutant.map_or_else(|| name.to_owned(), |mutant| mutant.text.clone()),
+            set: assignments.map(|one| one.as_str().to_owned()).collect(),
+            result: Finding::Harmless,
+            detail: String::new(),
+            scenario: None,
+        }
+    }
+
+    fn requirement(&self) -> Requirement {
+        let open = Requirement::open(Kind::Weakening, format!("{}:{}", self.name, self.owner));
+        match self.result {
+            Finding::Missed => open.missed(format!("the suite passes with {}, but {}", self.setting, self.detail)),
+            Finding::NotChecked => open.unknown(&self.detail),
+            _ => open.met(),
+        }
+    }
+}
+
+impl Report {
+    pub(super) fn new() -> Report {
+        Report {
+            schema_version: 1,
+            rows: Vec::new(),
+            written: Vec::new(),
+            not_run: Requirements::default(),
+        }
+    }
+
+    pub fn count(&self, finding: Finding) -> u64 {
+        self.rows.iter().filter(|row| row.result == finding).count() as u64
+    }
+
+    pub fn requirements(&self) -> Requirements {
+        let mut requirements = self.not_run.clone();
+        for row in &self.rows {
+            requirements.set(row.requirement());
+        }
+        requirements
+    }
+
+    /// `3 of 9 weakenings missed, 2 caught`
+    pub fn headline(&self) -> String {
+        let all = counted(self.rows.len() as u64, "weakening");
+        format!(
+            "{} of {all} missed, {} caught",
+            self.count(Finding::Missed),
+            self.count(Finding::Caught)
+        )
+    }
+
+    /// A line for all owners that have the same result, with what needs attention first.
+    pub fn table(&self) -> Table {
+        const NAMED: usize = 3;
+        let mut lines: Vec<(&Row, Vec<&str>)> = Vec::new();
+        for row in &self.rows {
+            let key = |row: &Row| (row.name, row.setting.clone(), row.result, row.detail.clone());
+            match lines.iter_mut().find(|(other, _)| key(other) == key(row)) {
+                Some((_, owners)) => owners.push(&row.owner),
+                None => lines.push((row, vec![&row.owner])),
+            }
+        }
+        let order = [
+            Finding::Missed,
+            Finding::NotForbidden,
+            Finding::NotChecked,
+            Finding::Accepted,
+            Finding::Caught,
+        ];
+        lines.sort_by_key(|(row, _)| order.iter().position(|one| *one == row.result).unwrap_or(order.len()));
+        let mut table = Table::new(["weakening", "of", "result", "why"], 4);
+        for (row, owners) in lines {
+            let mut names = owners[..owners.len().min(NAMED)].join(", ");
+            if owners.len() > NAMED {
+                names += &format!(" and {} more", owners.len() - NAMED);
+            }
+            let result = Cell::new(row.result.words()).bad_if(row.result == Finding::Missed);
+            table.rows.push(vec![
+                Cell::new(&row.setting),
+                Cell::new(names),
+                result,
+                Cell::new(&row.detail),
+            ]);
+        }
+        table
+    }
+
+    pub fn markdown(&self) -> String {
+        format!("## trial mutate: {}\n\n{}\n", self.headline(), self.table().markdown())
+    }
+
+    pub fn annotations(&self) -> String {
+        let requirements = self.requirements();
+        let missed = requirements.iter().filter(|one| one.status == Status::Missed);
+        Vec::from_iter(missed.map(|one| format!("::error::{}\n", github_data(&one.to_string())))).concat()
+    }
+
+    pub fn junit(&self) -> io::Result<String> {
+        let mut suite = TestSuite::new("mutate");
+        for requirement in self.requirements().iter() {
+            let mut status = match requirement.status {
+                Status::Met => TestCaseStatus::success(),
+                Status::Missed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+                _ => TestCaseStatus::skipped(),
+            };
+            status.set_message(printable(&requirement.reason));
+            suite.add_test_case(TestCase::new(printable(&requirement.title()), status));
+        }
+        let mut report = quick_junit::Report::new("trial");
+        report.add_test_suite(suite).to_string().map_err(io::Error::other)
+    }
+}

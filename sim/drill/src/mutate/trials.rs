@@ -1,0 +1,185 @@
+//! Runs a file with some weakenings at once, and tells which of them makes it fail.
+
+use core::ops::Range;
+use std::collections::BTreeSet;
+
+use reports::account::Count;
+use reports::requirements::{Requirements, Status};
+use sim_engine::load::files::Loaded;
+use sim_engine::runner::{Outcome, Verdict};
+use sim_scenario::faults::Target;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::toml_file::assignment::Assignment;
+
+use super::weakenings::Edit;
+use crate::results::Subject;
+
+/// Runs a scenario with some seeds, in order, until one fails. Returns false, and runs nothing, if the budget is spent.
+pub type Trials<'a> = &'a mut dyn FnMut(&Scenario, Range<u64>, &mut dyn FnMut(&Outcome)) -> bool;
+
+/// The counts that no sound system has under a single failure, the gravest first.
+const HARMS: [Count; 7] = [
+    Count::Lost,
+    Count::Skipped,
+    Count::Duplicated,
+    Count::Reordered,
+    Count::OutOfOrder,
+    Count::Failed,
+    Count::Repeated,
+];
+
+/// An edit in a spelling that its file accepts.
+pub(super) struct Mutant {
+    pub owner: String,
+    /// `acks=1`
+    pub text: String,
+    pub assignments: Vec<Assignment>,
+    pub subjects: Vec<Subject>,
+    pub aim: Target,
+}
+
+impl Mutant {
+    pub fn new(file: &Loaded, edit: &Edit) -> Option<Mutant> {
+        edit.spellings.iter().find_map(|settings| {
+            let assignment = |(key, value): &(String, String)| format!("{}.{key}={value}", edit.table).parse().ok();
+            let assignments: Vec<Assignment> = settings.iter().map(assignment).collect::<Option<_>>()?;
+            let weakened = file.clone().assigned(&assignments).ok()?;
+            let (key, value) = &settings[0];
+            (weakened.scenario != file.scenario).then(|| Mutant {
+                owner: edit.owner.clone(),
+                text: format!("{key}={}", value.trim_matches('"')),
+                assignments,
+                subjects: edit.subjects.clone(),
+                aim: edit.aim.clone(),
+            })
+        })
+    }
+}
+
+/// What the trials of one scenario came to.
+#[derive(Clone, Default)]
+pub(super) struct Run {
+    /// Why it failed.
+    pub failure: Option<String>,
+    pub requirements: Requirements,
+    /// The harms of each trial.
+    harms: Vec<BTreeSet<(Subject, Count)>>,
+}
+
+impl Run {
+    /// The error says why there is no verdict.
+    pub fn of(scenario: &Scenario, seeds: Range<u64>, trials: Trials<'_>) -> Result<Run, String> {
+        let mut run = Run::default();
+        let mut doubt = None;
+        let is_run = trials(scenario, seeds, &mut |outcome| {
+            if let Verdict::Inconclusive { reason } = &outcome.verdict {
+                doubt = Some(format!("a trial had no verdict: {reason}"));
+            } else if run.failure.is_none() {
+                run.add(outcome);
+            }
+        });
+        match doubt {
+            _ if !is_run => Err("the budget was spent; raise `--for`".to_owned()),
+            Some(doubt) if run.failure.is_none() => Err(doubt),
+            _ if run.harms.is_empty() => Err("no trial ran".to_owned()),
+            _ => Ok(run),
+        }
+    }
+
+    fn add(&mut self, outcome: &Outcome) {
+        let details = &outcome.details;
+        self.requirements.merge(details.requirements.clone());
+        if !outcome.judgement.word.is_as_expected() {
+            let missed = details.requirements.iter().find(|one| one.status == Status::Missed);
+            let signature = || outcome.judgement.cause.as_ref().map(ToString::to_string);
+            self.failure = Some(missed.map(|one| one.title()).or_else(signature).unwrap_or_default());
+        }
+        let mut harms = BTreeSet::new();
+        for count in HARMS {
+            let subject = if count.is_of_groups() {
+                Subject::Group
+            } else {
+                Subject::Topic
+            };
+            let harmed = details.account.amounts(count).filter(|(_, amount)| amount.records > 0);
+            harms.extend(harmed.map(|(name, _)| (subject(name.to_owned()), count)));
+        }
+        self.harms.push(harms);
+    }
+
+    /// The gravest harm to these subjects that is in each of its trials, and in none of the original's.
+    pub fn new_harm(&self, original: &Run, subjects: &[Subject]) -> Option<Count> {
+        let is_new = |harm: &(Subject, Count)| {
+            self.harms.iter().all(|harms| harms.contains(harm))
+                && !original.harms.iter().any(|harms| harms.contains(harm))
+        };
+        HARMS
+            .into_iter()
+            .find(|count| subjects.iter().any(|subject| is_new(&(subject.clone(), *count))))
+    }
+
+    fn blames(&self, subject: &Subject) -> Option<String> {
+        let mut counts = self.requirements.iter().filter(|one| one.status == Status::Missed);
+        let missed = counts.find(|one| {
+            one.subjects
+                .iter()
+                .any(|part| part.is_missed && part.subject == *subject)
+        })?;
+        Some(missed.title())
+    }
+}
+
+pub(super) fn weakened(file: &Loaded, mutants: &[&Mutant]) -> Result<Scenario, String> {
+    let assignments = Vec::from_iter(mutants.iter().flat_map(|mutant| mutant.assignments.clone()));
+    let weakened = file.clone().assigned(&assignments);
+    Ok(weakened
+        .map_err(|_| "the weakened file is not valid".to_owned())?
+        .scenario)
+}
+
+/// The run of each mutant. They share trials until one fails, so that many topics need not mean many trials.
+pub(super) fn run_each<'a>(
+    file: &Loaded,
+    mutants: &[&'a Mutant],
+    seeds: &Range<u64>,
+    trials: Trials<'_>,
+) -> Vec<(&'a Mutant, Result<Run, String>)> {
+    if mutants.is_empty() {
+        return Vec::new();
+    }
+    let run = weakened(file, mutants).and_then(|scenario| Run::of(&scenario, seeds.clone(), trials));
+    let failed = match &run {
+        Ok(run) if run.failure.is_some() && mutants.len() > 1 => run,
+        _ => return Vec::from_iter(mutants.iter().map(|mutant| (*mutant, run.clone()))),
+    };
+    // In a pipeline, the harm of one stage shows in the later ones too.
+    let has_stages = file
+        .scenario
+        .workers
+        .iter()
+        .any(|workers| workers.outputs().next().is_some());
+    let mut runs = Vec::new();
+    let mut others = Vec::new();
+    for mutant in mutants {
+        let is_own = |subject: &&Subject| mutants.iter().filter(|one| one.subjects.contains(subject)).count() == 1;
+        let mut own = mutant.subjects.iter().filter(is_own);
+        match own.find_map(|subject| failed.blames(subject)).filter(|_| !has_stages) {
+            Some(missed) => {
+                let failure = Some(missed);
+                runs.push((
+                    *mutant,
+                    Ok(Run {
+                        failure,
+                        ..Run::default()
+                    }),
+                ));
+            }
+            None => others.push(*mutant),
+        }
+    }
+    let middle = if runs.is_empty() { others.len() / 2 } else { 0 };
+    for half in [&others[..middle], &others[middle..]] {
+        runs.extend(run_each(file, half, seeds, trials));
+    }
+    runs
+}

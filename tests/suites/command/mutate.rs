@@ -1,0 +1,172 @@
+//! `trial mutate`: what it calls caught, missed and harmless is so, and the scenarios that it writes do their job.
+
+use serde_json::Value;
+
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    a_crash_misses_weak_settings_that_the_written_scenarios_catch,
+    a_weakening_is_caught_only_for_the_topic_that_shows_it,
+    a_harm_without_a_requirement_is_named_with_its_line,
+    a_weakening_has_its_librarys_name,
+    an_accepted_weakening_fails_nothing,
+    a_red_suite_is_refused_and_programs_are_not_checked,
+    a_pass_by_luck_says_so,
+    #[ignore = "long"]
+    written_scenarios_pass_and_fail_with_their_weakenings,
+];
+
+const CRASH: &str = r#"
+forbid = ["lost", "duplicated", "skipped"]
+warm_start = true
+topics = [{ name = "orders", partitions = 3, config = { "min.insync.replicas" = 2 } }]
+producers = [{ name = "checkout", topic = "orders", rate = 20, config = { acks = "all" } }]
+consumers = [{ name = "billing", topic = "orders" }]
+faults = [{ at = "20s", for = "15s", kill = "leader of orders/0" }]
+"#;
+
+/// With as many shards as this, each has one weakening.
+const IDEMPOTENCE: &str = "--shard 1/99";
+const ACKS: &str = "--shard 2/99";
+
+fn mutate(place: &Place, flags: &str, exit: i32) -> Vec<Value> {
+    let report = place.real(&format!("mutate suite --json {flags}")).ended(exit).json();
+    report[0]["weakenings"].as_array().expect("a list").clone()
+}
+
+/// Each scenario that was written passes as it is, and fails with the weakenings that it is for.
+fn assert_written_scenarios_work(place: &Place, rows: &[Value]) {
+    for row in rows.iter().filter(|row| row["result"] == "missed") {
+        let run = format!("run {} --no-keep", row["scenario"].as_str().expect("a path"));
+        place.real(&run).ended(0);
+        let mut weakened = place.command(&run);
+        for assignment in row["set"].as_array().expect("a list") {
+            weakened.args(["--set", assignment.as_str().expect("a string")]);
+        }
+        Said::by(weakened.env("TRIAL_STAND_IN", "real")).ended(1);
+    }
+}
+
+fn a_crash_misses_weak_settings_that_the_written_scenarios_catch(place: &Place) {
+    place.write("suite/crash.toml", CRASH);
+    place.write("suite/crash-lost-responses.toml", "include = 'crash.toml'");
+    let rows = mutate(place, "-E !responses", 1);
+    for name in ["acks", "one-replica", "idempotence"] {
+        assert!(
+            rows.iter().any(|row| row["name"] == name && row["result"] == "missed"),
+            "{name}: {rows:?}"
+        );
+    }
+    assert_written_scenarios_work(place, &rows);
+    assert_eq!(place.text("suite/crash-lost-responses.toml"), "include = 'crash.toml'");
+    assert!(
+        place
+            .text("suite/crash-lost-responses-2.toml")
+            .contains("include = \"crash.toml\"")
+    );
+    assert_eq!(mutate(place, ACKS, 0)[0]["result"], "caught");
+}
+
+fn a_weakening_is_caught_only_for_the_topic_that_shows_it(place: &Place) {
+    let scenario = r#"
+        forbid = ["lost"]
+        duration = "40s"
+        warm_start = true
+        cluster.brokers = 6
+        topics = [{ name = "orders", replicas = [[1, 2, 3]] }, { name = "logs", replicas = [[4, 5, 6]] }]
+        producers = [{ name = "shop", topic = "orders", rate = 10 }, { name = "agent", topic = "logs", rate = 10 }]
+        faults = [{ at = "15s", for = "15s", partition = [["leader of orders/0"]] }]
+    "#;
+    place.write("suite/cut.toml", scenario);
+    let rows = mutate(place, &format!("{ACKS} --no-write"), 1);
+    let results = Vec::from_iter(rows.iter().map(|row| format!("{} {}", row["owner"], row["result"])));
+    assert_eq!(results, [r#""agent" "missed""#, r#""shop" "caught""#]);
+    assert_eq!(place.files(), ["suite/cut.toml"]);
+}
+
+fn a_harm_without_a_requirement_is_named_with_its_line(place: &Place) {
+    place.write("suite/crash.toml", &CRASH.replace("\"duplicated\", ", ""));
+    let rows = mutate(place, IDEMPOTENCE, 0);
+    assert_eq!(rows[0]["result"], "not_forbidden");
+    let line = r#"write `forbid = ["lost", "skipped", "duplicated"]`"#;
+    assert!(
+        rows[0]["detail"].as_str().expect("a string").ends_with(line),
+        "{rows:?}"
+    );
+}
+
+fn a_weakening_has_its_librarys_name(place: &Place) {
+    let sarama = r#"'trial.client' = 'sarama', 'Producer.RequiredAcks' = 'WaitForAll'"#;
+    let scenario = CRASH.replace(r#"acks = "all""#, sarama).replace("\"duplicated\", ", "");
+    place.write("suite/crash.toml", &scenario);
+    let rows = mutate(place, ACKS, 1);
+    assert_eq!(rows[0]["setting"], "Producer.RequiredAcks=WaitForLocal");
+    assert_written_scenarios_work(place, &rows);
+}
+
+fn an_accepted_weakening_fails_nothing(place: &Place) {
+    place.write("suite/crash.toml", CRASH);
+    let rows = mutate(
+        place,
+        &format!("{ACKS} --accept acks:checkout=cheap --junit junit.xml"),
+        0,
+    );
+    assert_eq!(
+        (&rows[0]["result"], &rows[0]["detail"]),
+        (&"accepted".into(), &"cheap".into())
+    );
+    assert!(!place.text("junit.xml").contains("<failure"));
+    mutate(
+        place,
+        &format!("{ACKS} --accept acks:other=cheap --no-write --junit junit.xml"),
+        1,
+    );
+    assert!(place.text("junit.xml").contains("<failure"));
+    for wrong in ["acks", "ack=cheap"] {
+        place.real(&format!("mutate suite --accept {wrong}")).ended(64);
+    }
+}
+
+fn a_red_suite_is_refused_and_programs_are_not_checked(place: &Place) {
+    place.write(
+        "suite/crash.toml",
+        &format!("{CRASH}at_least = {{ lost = 1 }}").replace("\"lost\", ", ""),
+    );
+    let said = place.real("mutate suite").ended(64);
+    assert!(
+        said.err.contains("crash fails as it is, by at_least lost"),
+        "{}",
+        said.err
+    );
+    place.write("suite/crash.toml", "programs = [{ name = 'job', command = 'true' }]");
+    place
+        .real("mutate suite")
+        .ended(2)
+        .prints("not checked: scenario crash: it has programs");
+}
+
+fn a_pass_by_luck_says_so(place: &Place) {
+    place.write("crash.toml", CRASH);
+    let note = "no record was lost, but acks=1 in checkout does not promise that";
+    let run = |flags: &str| place.real(&format!("run crash.toml --no-keep {flags}")).ended(0);
+    run("--set producers.checkout.config.acks=1").prints(note);
+    assert!(!run("").out.contains("does not promise"));
+}
+
+fn written_scenarios_pass_and_fail_with_their_weakenings(place: &Place) {
+    let mut missed = 0;
+    for number in 0..100 {
+        let _ = std::fs::remove_dir_all(place.0.join("suite"));
+        let scenario = tests::ordinary::scenario_with_incident(number);
+        let limits = "forbid = ['lost', 'duplicated', 'skipped']\n";
+        place.write("suite/generated.toml", &format!("{limits}{scenario}"));
+        // Each suite gets a sixth of the weakenings. One that is red already is refused.
+        let said = place.real(&format!("mutate suite --json --shard {}/6", number % 6 + 1));
+        if said.exit == 1 {
+            missed += 1;
+            assert_written_scenarios_work(place, said.json()[0]["weakenings"].as_array().expect("a list"));
+        }
+    }
+    assert!(missed >= 20, "only {missed} suites missed a weakening");
+}
