@@ -83,6 +83,10 @@ def test_shrinking_example(tmp_path: Path, environment: dict[str, str]) -> None:
     Reader(tmp_path, environment).follow("docs/hunting.md")
 
 
+def test_mutate(tmp_path: Path, environment: dict[str, str]) -> None:
+    Reader(tmp_path, environment).follow("docs/mutate.md")
+
+
 def test_the_readme_is_short() -> None:
     lines = README.splitlines()
     assert len(lines) <= 150
