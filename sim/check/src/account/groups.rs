@@ -309,6 +309,14 @@ impl Readers {
             work.repeated.remove(uid);
         }
         let has_passed = |uid: Uid, log: &Partition, offset: Offset| {
+            // A position from a deleted topic can put a group at the end of the new log before it has processed anything.
+            let owner = group.owners.owner(nodes, log.id);
+            let next = owner.and_then(|owner| model.reads.find(owner, log.index)?.next());
+            let is_at_end = next == Some(log.ledger.end()) && group.position(log.id) > Some(offset);
+            if is_drained && is_at_end && model.has_reused_offsets(log) && !is_due_again(model, group, log, offset, uid)
+            {
+                return true;
+            }
             let Some(progress) = group.work.of(log.id) else {
                 return is_deleted(log, offset);
             };

@@ -135,13 +135,16 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
         ));
     }
     // An offset that was kept from a deleted topic can lie beyond records that nobody has read.
-    let is_beyond_log = committed > Some(end) && position > Some(end) && partition.ledger.versions.is_empty();
+    let has_stale_offset = committed > Some(end) && partition.ledger.versions.is_empty();
+    let will_start = finds_position(workers.consumer.auto_offset_reset);
+    let is_beyond_log = has_stale_offset && position.map_or(will_start, |position| position > end);
     if is_end(committed) && !is_beyond_log {
         // An offset may have been committed before processing, or before the log lost the records below it.
         let is_processing = workers.commit != CommitMode::Transaction
             && owner.is_some_and(|owner| group.utilization.is_processing(owner, partition.id));
         let has_lost_records = !partition.ledger.versions.is_empty();
-        let is_rereading = has_lost_records && position.is_some() && (position > Some(end) || !is_end(position));
+        let is_rereading =
+            (has_lost_records || has_stale_offset) && position.is_some() && (position > Some(end) || !is_end(position));
         return (is_processing || is_rereading)
             .then(|| format!("group {id} has yet to process the last records of {label}"));
     }
@@ -156,6 +159,7 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
             .iter()
             .filter_map(|commit| commit.offset)
             .chain(model.offsets_of_committed_transactions(group.index, partition.id))
+            .filter(|offset| *offset <= end)
             .max()
     };
     let is_at_end = is_end(position) && !is_beyond_log;
