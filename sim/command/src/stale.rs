@@ -13,6 +13,7 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use clap::error::ErrorKind;
 use clap::{Arg, CommandFactory as _, value_parser};
 use reports::{record, run};
 use reports_html::index;
@@ -89,11 +90,19 @@ impl Destinations {
         for verb in VERBS {
             command = command.mut_subcommand(verb, |verb| verb.mut_args(unvalidated));
         }
+        let lenient = command.clone();
         // What follows `--` may be the user's command, for which most verbs have no argument.
         let without_command = arguments.iter().take_while(|argument| *argument != "--");
         let matches = command
             .try_get_matches_from_mut(arguments)
-            .or_else(|_| command.try_get_matches_from_mut(without_command));
+            .or_else(|_| command.try_get_matches_from_mut(without_command))
+            .or_else(|error| match error.kind() {
+                // After any other error, the rest of the line is unread, and may name the folder as the baseline.
+                ErrorKind::MissingRequiredArgument | ErrorKind::ArgumentConflict => {
+                    lenient.ignore_errors(true).try_get_matches_from(arguments)
+                }
+                _ => Err(error),
+            });
         let Some((verb, matches)) = matches.as_ref().ok().and_then(|matches| matches.subcommand()) else {
             let has_verb = arguments
                 .get(1)

@@ -13,7 +13,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_baseline_notices_what_is_no_longer_run,
     a_fault_that_no_seed_draws_keeps_its_number,
     a_group_beyond_the_end_of_a_recreated_topic_has_not_caught_up,
+    records_below_a_position_from_a_deleted_topic_are_skipped,
     a_grid_keeps_no_bound_that_it_did_not_check,
+    an_incomplete_command_leaves_no_pass_in_its_folder,
     latest_stands_for_the_last_command_or_for_none,
     a_command_can_read_through_latest,
     a_baseline_may_have_a_byte_order_mark,
@@ -207,6 +209,45 @@ fn a_group_beyond_the_end_of_a_recreated_topic_has_not_caught_up(place: &Place) 
         place.write("shop.toml", &format!("{SHOP}{faults}"));
         let said = place.real(RUN).ended(exit);
         assert_eq!(said.out.contains("never-caught-up"), exit == 1, "{}", said.out);
+    }
+}
+
+fn records_below_a_position_from_a_deleted_topic_are_skipped(place: &Place) {
+    // The topic returns with one partition, so commits for any other hold the group up until the load is over.
+    let scenario = SHOP.replace(
+        r#"["orders"] }"#,
+        "['orders'], consumer = { 'group.protocol' = 'consumer' } }",
+    );
+    let scenario = scenario.replace(r#"config = { "min.insync.replicas" = 2 }"#, "partitions = 2");
+    let scenario = scenario.replace(
+        "rate = 10",
+        "rate = 10, keys = { distribution = 'uniform', count = 1000 }",
+    );
+    let more = "forbid = ['skipped']\nfaults = [{ at = '45s', for = '2s', delete_topic = 'orders' }]";
+    place.write("shop.toml", &(scenario + more));
+    let trial = &place.real(&format!("{RUN} --json")).ended(1).json()[0];
+    let group = &trial["record_counts"]["groups"]["billing"];
+    assert_eq!(group["remaining"], 0, "{group}");
+    assert_eq!(
+        group["causes"]["skipped"]["recreated_topic"], group["skipped"],
+        "{group}"
+    );
+}
+
+fn an_incomplete_command_leaves_no_pass_in_its_folder(place: &Place) {
+    place.scenario("good", "nothing", "");
+    for (failing, exit) in [
+        ("hunt scenarios --out out", 64),
+        ("run scenarios --out out --seed 1 --seeds 0..2", 64),
+        ("run --help", 0),
+    ] {
+        place.trial("run scenarios --out out").ended(0);
+        place.trial(failing).ended(exit);
+        assert_eq!(
+            place.files().contains(&"out/summary.json".to_owned()),
+            exit == 0,
+            "{failing}"
+        );
     }
 }
 
