@@ -24,7 +24,7 @@ impl Rule for Polls {
         let (label, notes) = (&partition.label, &partition.notes);
         if poll.is_paused {
             let shape = "poll returned records of a paused partition";
-            let count = Count::records(records.iter().filter_map(|of| of.uid));
+            let count = Count::records(records.iter().filter_map(|record| record.uid));
             scene.rule_counting(Check::PausedPoll, Ruling::Violation, shape, notes, count, || {
                 format!(
                     "{node} received offset {} of {label}, which the application had paused",

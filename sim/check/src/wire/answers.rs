@@ -361,7 +361,7 @@ impl Answer<'_> {
         let log = replica.mirror.batches();
         let later = log.get(log.partition_point(|batch| batch.epoch <= wanted));
         let end = later.map_or(replica.mirror.end(), |batch| batch.base);
-        let reported = reported.map(|of| of.end_offset);
+        let reported = reported.map(|report| report.end_offset);
         if wanted <= replica.epoch && end > replica.mirror.start && reported != Some(end) {
             let (label, reported) = (&partition.label, reported.map_or(-1, |offset| offset.0));
             let ruling = partition.excuse(Harm::StaleEpochs.ongoing().at(end).node(replica.node));

@@ -493,7 +493,7 @@ impl Admin {
         }
     }
 
-    /// So many brokers are unfenced.
+    /// `count` is the number of unfenced brokers.
     fn on_brokers(&mut self, now: Now, count: usize) {
         self.cluster = match self.cluster {
             _ if count >= self.brokers.len() => Cluster::Ready,
