@@ -200,7 +200,7 @@ impl Script {
         script
     }
 
-    fn add(&mut self, at: Duration, length: Duration, fault: impl Into<Fault>) {
+    pub fn add(&mut self, at: Duration, length: Duration, fault: impl Into<Fault>) {
         self.faults
             .push(PlannedFault::once(at, Some(at + length), fault.into()));
         self.end = self.end.max(at + length);
@@ -221,17 +221,23 @@ impl Script {
         if commits_record_in_progress(workers) {
             return self.kill_in_progress(start, length, workers, member);
         }
-        match workers.commit {
-            CommitMode::Before => self.add(start, length, lose(Target::All, client.clone(), api, true)),
-            CommitMode::AsyncPool { .. } => self.add(start, length, SlowProgram(client.clone(), 10_000.0)),
-            _ => self.add(start, length, lose(client.clone(), Target::All, api, false)),
+        if matches!(workers.commit, CommitMode::AsyncPool { .. }) {
+            // A pool commits in each interval, however slow its tasks are. By then it has a slow one.
+            let committed = BRIEF / 2 + Duration::from_millis(workers.consumer.auto_commit_interval_ms);
+            let wait = committed.min(length / 2);
+            self.add(start, wait + UNREPLICATED, SlowProgram(client.clone(), 10_000.0));
+            return self.add(start + wait, length, Kill(client));
+        }
+        if workers.commit == CommitMode::Before {
+            self.add(start, length, lose(Target::All, client.clone(), api, true));
+        } else {
+            self.add(start, length, lose(client.clone(), Target::All, api, false));
         }
         let mut kill = PlannedFault::once(start, Some(start + length), Kill(client).into());
         kill.occasions.delay = UNREPLICATED;
         kill.occasions.when = Some(Trigger {
             counted: Counted::RequestsOf(api, member),
-            // A pool's first commit may come before it has a slow task.
-            bound: 1 + u64::from(matches!(workers.commit, CommitMode::AsyncPool { .. })),
+            bound: 1,
         });
         self.faults.push(kill);
     }
@@ -288,7 +294,7 @@ fn clients(scenario: &Scenario, with_readers: bool) -> Vec<Target> {
         .collect()
 }
 
-fn instances(name: &str, count: u32) -> impl Iterator<Item = Target> {
+pub(crate) fn instances(name: &str, count: u32) -> impl Iterator<Item = Target> {
     (1..=count).map(move |number| Target::Client(format!("{name}/{number}")))
 }
 
