@@ -9,6 +9,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_crash_misses_weak_settings_that_the_written_scenarios_catch,
     a_weakening_is_caught_only_for_the_topic_that_shows_it,
     a_harm_without_a_requirement_is_named_with_its_line,
+    a_long_wait_is_named_with_a_measure_that_then_misses_it,
+    added_partitions_and_stopped_consumers_expose_resets_and_retention,
+    our_examples_fail_with_the_settings_that_they_warn_of,
     a_weakening_has_its_librarys_name,
     an_accepted_weakening_fails_nothing,
     a_red_suite_is_refused_and_programs_are_not_checked,
@@ -29,6 +32,9 @@ faults = [{ at = "20s", for = "15s", kill = "leader of orders/0" }]
 /// With as many shards as this, each has one weakening.
 const IDEMPOTENCE: &str = "--shard 1/99";
 const ACKS: &str = "--shard 2/99";
+const TWO_REPLICAS: &str = "--shard 7/99";
+const OFFSET_RESET: &str = "--shard 13/99";
+const RETENTION: &str = "--shard 19/99";
 
 fn mutate(place: &Place, flags: &str, exit: i32) -> Vec<Value> {
     let report = place.real(&format!("mutate suite --json {flags}")).ended(exit).json();
@@ -50,8 +56,8 @@ fn assert_written_scenarios_work(place: &Place, rows: &[Value]) {
 
 fn a_crash_misses_weak_settings_that_the_written_scenarios_catch(place: &Place) {
     place.write("suite/crash.toml", CRASH);
-    place.write("suite/crash-lost-responses.toml", "include = 'crash.toml'");
-    let rows = mutate(place, "-E !responses", 1);
+    place.write("suite/crash-lag-and-disk-loss.toml", "include = 'crash.toml'");
+    let rows = mutate(place, "-E !disk", 1);
     for name in ["acks", "one-replica", "idempotence"] {
         assert!(
             rows.iter().any(|row| row["name"] == name && row["result"] == "missed"),
@@ -59,11 +65,20 @@ fn a_crash_misses_weak_settings_that_the_written_scenarios_catch(place: &Place) 
         );
     }
     assert_written_scenarios_work(place, &rows);
-    assert_eq!(place.text("suite/crash-lost-responses.toml"), "include = 'crash.toml'");
+    assert_eq!(
+        place.text("suite/crash-lag-and-disk-loss.toml"),
+        "include = 'crash.toml'"
+    );
     assert!(
         place
-            .text("suite/crash-lost-responses-2.toml")
+            .text("suite/crash-lag-and-disk-loss-2.toml")
             .contains("include = \"crash.toml\"")
+    );
+    let scenario = |name: &str| rows.iter().find(|row| row["name"] == name).map(|row| &row["scenario"]);
+    assert_eq!(
+        scenario("acks"),
+        scenario("min-insync-replicas"),
+        "one scenario is enough"
     );
     assert_eq!(mutate(place, ACKS, 0)[0]["result"], "caught");
 }
@@ -94,6 +109,33 @@ fn a_harm_without_a_requirement_is_named_with_its_line(place: &Place) {
         rows[0]["detail"].as_str().expect("a string").ends_with(line),
         "{rows:?}"
     );
+}
+
+fn a_long_wait_is_named_with_a_measure_that_then_misses_it(place: &Place) {
+    place.write("suite/crash.toml", &CRASH.replace("15s", "1s"));
+    let rows = mutate(place, TWO_REPLICAS, 0);
+    assert_eq!(rows[0]["result"], "not_forbidden");
+    let measure = rows[0]["detail"].as_str().expect("a string").split('`').nth(1);
+    let measures = format!("measures = [{}]", measure.expect("a measure"));
+    place.write("suite/crash.toml", &(CRASH.replace("15s", "1s") + &measures));
+    assert_written_scenarios_work(place, &mutate(place, TWO_REPLICAS, 1));
+}
+
+fn added_partitions_and_stopped_consumers_expose_resets_and_retention(place: &Place) {
+    place.write("suite/crash.toml", CRASH);
+    assert_written_scenarios_work(place, &mutate(place, RETENTION, 1));
+    std::fs::remove_file(place.0.join("suite/crash-consumers-down.toml")).expect("it was written");
+    let workers = "workers = [{ name = 'billing', topics = ['orders'] }] #";
+    place.write("suite/crash.toml", &CRASH.replace("consumers =", workers));
+    assert_written_scenarios_work(place, &mutate(place, OFFSET_RESET, 1));
+}
+
+fn our_examples_fail_with_the_settings_that_they_warn_of(place: &Place) {
+    place.real("init example.toml").ended(0);
+    let weak = "run example.toml --no-keep --seeds 0..1 --set producers.checkout.config.acks=1";
+    place.real(weak).ended(1).prints("forbid: lost");
+    let weak = "run shipped:tour/04-consumer-dies --no-keep --seeds 0..5 --set workers.billing.commit=before";
+    place.real(weak).ended(1).prints("unprocessed records: 5 of 5");
 }
 
 fn a_weakening_has_its_librarys_name(place: &Place) {

@@ -5,7 +5,9 @@
 //!                              └─▶ standard failures ─▶ missed, with a new scenario │ not forbidden │ harmless here
 //! ```
 
+mod event;
 mod output;
+mod prune;
 mod trials;
 mod variant;
 mod weakenings;
@@ -23,14 +25,15 @@ use sim_engine::load::files::{self, Loaded};
 use sim_engine::runner::outcome::Limit;
 use sim_history::verdict::Check;
 use sim_scenario::faults::Target;
-use sim_scenario::toml_file::writer::{commented, texts};
+use sim_scenario::toml_file::writer::{commented, text, texts};
 
+use self::event::Event;
 pub use self::output::{Finding, Report, Row};
 pub use self::trials::Trials;
-use self::trials::{Mutant, Run, run_each, weakened};
+use self::trials::{Mutant, Run, Wait, run_each, weakened};
 use self::variant::Variant;
 use self::weakenings::Weakening;
-use crate::kind::Kind;
+use crate::results::Subject;
 
 /// A failure is tried with this many of a file's seeds.
 const SEARCH_SEEDS: u64 = 3;
@@ -102,13 +105,16 @@ struct Candidate {
 struct NewScenario {
     candidate: usize,
     path: PathBuf,
-    exposed: BTreeSet<String>,
+    /// Each with the name of its weakening.
+    exposed: Vec<(&'static str, Mutant)>,
 }
 
 struct Search<'a, 'b> {
     suite: &'a [Loaded],
     options: &'a Options,
     trials: Trials<'b>,
+    /// The runs of the suite's files as they are.
+    originals: Vec<Run>,
     /// Candidates are read from files, since only those can include others.
     scratch: &'a Path,
     candidates: Vec<Candidate>,
@@ -124,12 +130,12 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         suite,
         options,
         trials,
+        originals: Vec::new(),
         scratch: scratch.path(),
         candidates: Vec::new(),
         tried: BTreeMap::new(),
         new_scenarios: Vec::new(),
     };
-    let mut originals = Vec::new();
     for file in suite {
         let name = || file.scenario.name.clone();
         let run = Run::of(&file.scenario, search.seeds(file), search.trials);
@@ -137,7 +143,7 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         if let Some(failure) = run.failure {
             return Err(MutateError::Red(name(), failure));
         }
-        originals.push(run);
+        search.originals.push(run);
     }
     let mut report = Report::new();
     let (shard, shards) = options.shard.unwrap_or((1, 1));
@@ -146,8 +152,9 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         .skip(usize::from(shard) - 1)
         .step_by(shards.into())
     {
-        report.rows.extend(search.rows(weakening, &originals));
+        report.rows.extend(search.rows(weakening));
     }
+    search.prune(&mut report.rows);
     for new in search.new_scenarios.iter().filter(|_| !options.is_dry_run) {
         let written = search.write(new);
         written.map_err(|error| MutateError::Write(new.path.clone(), error))?;
@@ -188,7 +195,7 @@ impl Search<'_, '_> {
         seeds.start..seeds.end.min(seeds.start.saturating_add(SEARCH_SEEDS))
     }
 
-    fn rows(&mut self, weakening: &Weakening, originals: &[Run]) -> Vec<Row> {
+    fn rows(&mut self, weakening: &Weakening) -> Vec<Row> {
         let mut rows = Rows(BTreeMap::new());
         let mut mutants = Vec::new();
         for file in self.suite {
@@ -204,7 +211,7 @@ impl Search<'_, '_> {
             }
             mutants.push(own);
         }
-        for ((file, own), original) in self.suite.iter().zip(&mutants).zip(originals) {
+        for (base, (file, own)) in self.suite.iter().zip(&mutants).enumerate() {
             for (mutant, run) in run_each(file, &rows.undecided(own), &self.seeds(file), self.trials) {
                 match run {
                     Ok(Run {
@@ -216,7 +223,11 @@ impl Search<'_, '_> {
                             format!("by {failure} in {}", file.scenario.name),
                         );
                     }
-                    Ok(run) => self.note_harm(&mut rows, mutant, file, &run, original, ""),
+                    Ok(run) => {
+                        if let Some(harm) = self.harm(mutant, base, &run, &self.originals[base], "") {
+                            rows.note(mutant, Finding::NotForbidden, harm);
+                        }
+                    }
                     Err(why) => rows.note(mutant, Finding::NotChecked, why),
                 }
             }
@@ -251,24 +262,29 @@ impl Search<'_, '_> {
     /// Tries the scenarios that are to be written anyway, and then the weakening's own failures.
     fn search(&mut self, weakening: &Weakening, base: usize, mutants: &[Mutant], rows: &mut Rows) {
         let earlier = Vec::from_iter(self.new_scenarios.iter().map(|new| new.candidate));
+        let mut harms_in_earlier = Vec::new();
         for candidate in earlier {
             if self.candidates[candidate].base == base {
-                self.try_candidate(candidate, &rows.undecided(mutants), rows);
+                harms_in_earlier.extend(self.try_candidate(candidate, &rows.undecided(mutants), rows));
             }
         }
         let mut aims: Vec<&Target> = Vec::new();
-        for mutant in mutants {
-            if !aims.contains(&&mutant.aim) {
-                aims.push(&mutant.aim);
+        for aim in mutants.iter().flat_map(|mutant| &mutant.aims) {
+            if !aims.contains(&aim) {
+                aims.push(aim);
             }
         }
-        for &kind in weakening.failures {
-            let is_aimed = kind != Kind::LostResponses && !kind.hits_consumers();
+        for &event in weakening.events {
+            let is_aimed = event.is_aimed();
             for aim in aims.iter().take(if is_aimed { aims.len() } else { 1 }) {
                 let mut undecided = rows.undecided(mutants);
-                undecided.retain(|mutant| !is_aimed || mutant.aim == **aim);
-                match self.candidate(base, kind, aim, &undecided) {
-                    Some(Ok(candidate)) => self.try_candidate(candidate, &undecided, rows),
+                undecided.retain(|mutant| !is_aimed || mutant.aims.contains(aim));
+                match self.candidate(base, event, aim, &undecided) {
+                    Some(Ok(candidate)) => {
+                        for (mutant, harm) in self.try_candidate(candidate, &undecided, rows) {
+                            rows.note(mutant, Finding::NotForbidden, harm);
+                        }
+                    }
                     Some(Err(why)) => {
                         for mutant in undecided {
                             rows.note(mutant, Finding::NotChecked, why.clone());
@@ -278,9 +294,20 @@ impl Search<'_, '_> {
                 }
             }
         }
+        // The weakening's own failures describe its harm best, so these come last.
+        for (mutant, harm) in harms_in_earlier {
+            rows.note(mutant, Finding::NotForbidden, harm);
+        }
     }
 
-    fn try_candidate(&mut self, index: usize, mutants: &[&Mutant], rows: &mut Rows) {
+    /// Notes the mutants that fail a candidate, and returns the harms of those that pass.
+    fn try_candidate<'m>(
+        &mut self,
+        index: usize,
+        mutants: &[&'m Mutant],
+        rows: &mut Rows,
+    ) -> Vec<(&'m Mutant, String)> {
+        let mut harms = Vec::new();
         let seeds = self.search_seeds(&self.candidates[index].file);
         for (mutant, run) in run_each(&self.candidates[index].file, mutants, &seeds, self.trials) {
             let Candidate {
@@ -295,46 +322,64 @@ impl Search<'_, '_> {
                     failure: Some(failure), ..
                 }) => match self.adopt(index) {
                     Ok(new) => {
-                        new.exposed.insert(format!("{} in {}", mutant.text, mutant.owner));
                         rows.note(mutant, Finding::Missed, format!("it breaks {failure}{when}"));
-                        rows.0.get_mut(&mutant.owner).expect("each mutant has a row").scenario = Some(new.path.clone());
+                        let row = rows.0.get_mut(&mutant.owner).expect("each mutant has a row");
+                        row.scenario = Some(new.path.clone());
+                        new.exposed.push((row.name, mutant.clone()));
                     }
                     Err(why) => rows.note(mutant, Finding::NotChecked, why),
                 },
-                Ok(run) => self.note_harm(rows, mutant, &self.suite[*base], &run, original, &when),
+                Ok(run) => harms.extend(
+                    self.harm(mutant, *base, &run, original, &when)
+                        .map(|harm| (mutant, harm)),
+                ),
                 Err(why) => rows.note(mutant, Finding::NotChecked, why),
             }
         }
+        harms
     }
 
-    fn note_harm(&self, rows: &mut Rows, mutant: &Mutant, file: &Loaded, run: &Run, original: &Run, when: &str) {
-        let is_limited = |count: &_| file.scenario.counts_at_most.contains_key(count);
-        if let Some(count) = run
-            .new_harm(original, &mutant.subjects)
-            .filter(|count| !is_limited(count))
-        {
-            let forbid = [&file.scenario.forbid[..], &[count.key().to_owned()]].concat();
-            let path = file.path.display();
-            let detail = format!(
-                "{} records{when}; in {path}, write `forbid = {}`",
-                count.name(),
-                texts(&forbid)
-            );
-            rows.note(mutant, Finding::NotForbidden, detail);
+    /// What a mutant did in a passing `run` that the file does neither in its own faults nor in `original`, and the
+    /// requirement that would forbid it.
+    fn harm(&self, mutant: &Mutant, base: usize, run: &Run, original: &Run, when: &str) -> Option<String> {
+        let Loaded { scenario, path, .. } = &self.suite[base];
+        let path = path.display();
+        let originals = [original, &self.originals[base]];
+        let count = run.new_harm(originals, &mutant.subjects);
+        if let Some(count) = count.filter(|count| !scenario.counts_at_most.contains_key(count)) {
+            let forbid = texts(&[&scenario.forbid[..], &[count.key().to_owned()]].concat());
+            return Some(format!(
+                "{} records{when}; in {path}, write `forbid = {forbid}`",
+                count.name()
+            ));
         }
+        let Wait {
+            subject,
+            seconds,
+            bound,
+        } = run.new_wait(originals, &mutant.subjects)?;
+        let measure = match subject {
+            Subject::Group(name) => format!("recovery({name})"),
+            Subject::Topic(name) => format!("gap({name})"),
+            _ => return None,
+        };
+        let measure = format!("{{ that = {}, below = \"{bound}s\" }}", text(&measure));
+        Some(format!(
+            "a wait of {seconds:.0} s{when}; in {path}, add `{measure}` to `measures`"
+        ))
     }
 
     /// The candidate for a failure. It is `None` if there is nothing to try.
     fn candidate(
         &mut self,
         base: usize,
-        kind: Kind,
+        event: Event,
         aim: &Target,
         mutants: &[&Mutant],
     ) -> Option<Result<usize, String>> {
         let file = &self.suite[base];
         let weakened = weakened(file, mutants).ok().filter(|_| !mutants.is_empty())?;
-        let key = (base, Variant::new(&file.scenario, &weakened, kind, aim)?);
+        let key = (base, Variant::new(&file.scenario, &weakened, event, aim)?);
         if !self.tried.contains_key(&key) {
             let index = self.sound_candidate(base, key.1.clone()).map(|candidate| {
                 self.candidates.push(candidate);
@@ -388,7 +433,7 @@ impl Search<'_, '_> {
     }
 
     fn load(&self, base: usize, variant: &Variant) -> Result<Loaded, String> {
-        let path = self.scratch.join(variant.kind.name()).with_extension("toml");
+        let path = self.scratch.join(variant.event.name()).with_extension("toml");
         let included =
             fs::canonicalize(&self.suite[base].path).map_err(|_| "only a file can be included".to_owned())?;
         fs::write(&path, variant.text(&included.to_string_lossy())).map_err(|error| error.to_string())?;
@@ -419,7 +464,7 @@ impl Search<'_, '_> {
             } else {
                 format!("-{number}")
             };
-            included.with_file_name(format!("{stem}-{}{suffix}.toml", variant.kind.name()))
+            included.with_file_name(format!("{stem}-{}{suffix}.toml", variant.event.name()))
         });
         let is_free = |path: &PathBuf| {
             fs::symlink_metadata(path).is_err() && self.new_scenarios.iter().all(|new| new.path != *path)
@@ -427,7 +472,7 @@ impl Search<'_, '_> {
         self.new_scenarios.push(NewScenario {
             candidate: index,
             path: paths.find(is_free).expect("the numbers do not end"),
-            exposed: BTreeSet::new(),
+            exposed: Vec::new(),
         });
         Ok(self.new_scenarios.last_mut().expect("one was just added"))
     }
@@ -435,7 +480,8 @@ impl Search<'_, '_> {
     fn write(&self, new: &NewScenario) -> io::Result<()> {
         let Candidate { base, variant, .. } = &self.candidates[new.candidate];
         let included = self.suite[*base].path.file_name().unwrap_or_default().to_string_lossy();
-        let exposed = Vec::from_iter(new.exposed.iter().map(|one| format!("- {}\n", printable(one)))).concat();
+        let line = |(_, mutant): &(_, Mutant)| printable(&format!("- {} in {}", mutant.text, mutant.owner)) + "\n";
+        let exposed = String::from_iter(BTreeSet::from_iter(new.exposed.iter().map(line)));
         let comment = commented(&format!(
             "This fails with each of these settings, which the included file lets pass:\n{exposed}"
         ));

@@ -1,7 +1,7 @@
 //! Runs a file with some weakenings at once, and tells which of them makes it fail.
 
 use core::ops::Range;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Count;
 use reports::requirements::{Requirements, Status};
@@ -29,13 +29,14 @@ const HARMS: [Count; 7] = [
 ];
 
 /// An edit in a spelling that its file accepts.
+#[derive(Clone)]
 pub(super) struct Mutant {
     pub owner: String,
     /// `acks=1`
     pub text: String,
     pub assignments: Vec<Assignment>,
     pub subjects: Vec<Subject>,
-    pub aim: Target,
+    pub aims: Vec<Target>,
 }
 
 impl Mutant {
@@ -50,10 +51,18 @@ impl Mutant {
                 text: format!("{key}={}", value.trim_matches('"')),
                 assignments,
                 subjects: edit.subjects.clone(),
-                aim: edit.aim.clone(),
+                aims: edit.aims.clone(),
             })
         })
     }
+}
+
+/// A wait that a measure could forbid.
+pub(super) struct Wait<'a> {
+    pub subject: &'a Subject,
+    pub seconds: f64,
+    /// The originals stay below it.
+    pub bound: f64,
 }
 
 /// What the trials of one scenario came to.
@@ -64,6 +73,8 @@ pub(super) struct Run {
     pub requirements: Requirements,
     /// The harms of each trial.
     harms: Vec<BTreeSet<(Subject, Count)>>,
+    /// The longest outage of each topic and the longest recovery of each group, in seconds, in each trial.
+    waits: BTreeMap<Subject, Vec<f64>>,
 }
 
 impl Run {
@@ -105,17 +116,39 @@ impl Run {
             harms.extend(harmed.map(|(name, _)| (subject(name.to_owned()), count)));
         }
         self.harms.push(harms);
+        let topics = details.account.topics.iter();
+        let outages = topics.map(|(name, topic)| (Subject::Topic(name.clone()), topic.longest_outage));
+        let groups = details.account.groups.iter();
+        for (subject, wait) in outages.chain(groups.map(|(name, group)| (Subject::Group(name.clone()), group.recovery)))
+        {
+            self.waits.entry(subject).or_default().push(wait.unwrap_or(0.0));
+        }
     }
 
-    /// The gravest harm to these subjects that is in each of its trials, and in none of the original's.
-    pub fn new_harm(&self, original: &Run, subjects: &[Subject]) -> Option<Count> {
+    /// The gravest harm to these subjects that is in each of its trials, and in none of the originals'.
+    pub fn new_harm(&self, originals: [&Run; 2], subjects: &[Subject]) -> Option<Count> {
         let is_new = |harm: &(Subject, Count)| {
-            self.harms.iter().all(|harms| harms.contains(harm))
-                && !original.harms.iter().any(|harms| harms.contains(harm))
+            let mut before = originals.iter().flat_map(|original| &original.harms);
+            self.harms.iter().all(|harms| harms.contains(harm)) && !before.any(|harms| harms.contains(harm))
         };
         HARMS
             .into_iter()
             .find(|count| subjects.iter().any(|subject| is_new(&(subject.clone(), *count))))
+    }
+
+    /// A subject that waits far longer in each of its trials than in any of the originals'.
+    pub fn new_wait<'a>(&self, originals: [&Run; 2], subjects: &'a [Subject]) -> Option<Wait<'a>> {
+        subjects.iter().find_map(|subject| {
+            let before = originals.iter().filter_map(|original| original.waits.get(subject));
+            // Other seeds must keep the bound too, and a failover varies by about half of its length.
+            let bound = (before.flatten().copied().fold(0.0, f64::max) * 1.5 + 5.0).ceil();
+            let seconds = self.waits.get(subject)?.iter().copied().reduce(f64::min)?;
+            (seconds > bound).then_some(Wait {
+                subject,
+                seconds,
+                bound,
+            })
+        })
     }
 
     fn blames(&self, subject: &Subject) -> Option<String> {

@@ -1,17 +1,13 @@
 //! The text of a scenario that includes a user's file, and adds a standard failure after that file's own faults.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::{self, Scenario};
 use sim_scenario::toml_file::writer::{duration, text, texts};
 
-use crate::failure::Failure;
-use crate::faults::Script;
-use crate::kind::Kind;
-use crate::layout::Domain;
+use super::event::{Event, STALE_METADATA};
 use crate::timing::has_short_retention;
 
 /// The cluster gets this long to recover from the file's own faults, and from the added ones.
@@ -19,7 +15,7 @@ const CALM: Duration = Duration::from_secs(20);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Variant {
-    pub kind: Kind,
+    pub event: Event,
     /// `the leader of orders/0 crashes`
     pub title: String,
     /// Keys that lift the requirements which the file itself does not keep in this failure.
@@ -28,20 +24,15 @@ pub(super) struct Variant {
 }
 
 impl Variant {
-    /// `None` if the failure does not apply. It is timed for `weakened`, whose timeouts and commits it must outlast.
-    pub fn new(original: &Scenario, weakened: &Scenario, kind: Kind, aim: &Target) -> Option<Variant> {
-        let mut failure = Failure::of(kind);
-        if let Target::Zone(zone) = aim {
-            failure.domain = Domain::zone(&original.cluster, zone);
-        }
+    /// `None` if the event does not apply. It is timed for `weakened`, whose timeouts and commits it must outlast.
+    pub fn new(original: &Scenario, weakened: &Scenario, event: Event, aim: &Target) -> Option<Variant> {
         let own_end = original
             .faults
             .iter()
             .map(|fault| fault.until.unwrap_or(fault.at))
             .max();
         let start = own_end.unwrap_or(original.warm_up) + CALM;
-        let start = Duration::from_secs(start.as_secs());
-        let script = Script::aimed(&failure, aim.clone(), weakened, start, &BTreeSet::new());
+        let (script, title) = event.script(weakened, aim, Duration::from_secs(start.as_secs()));
         if script.faults.is_empty() {
             return None;
         }
@@ -51,40 +42,46 @@ impl Variant {
             body += &format!("duration = {}\n", duration(end));
         }
         // A real failure can come at any point between two of a broker's checks.
-        if kind == Kind::ConsumerHang && weakened.topics.iter().any(has_short_retention) {
+        if event == Event::ReadersDown && weakened.topics.iter().any(has_short_retention) {
             body += "cluster.config.\"log.retention.check.interval.ms\" = 10000\n";
         }
-        for producers in &original.producers {
-            if producers.stop.is_some_and(|stop| stop < end) {
-                body += &format!(
-                    "\n[[producers]]\nname = {}\nstop = {}\n",
-                    text(&producers.name),
-                    duration(end)
-                );
+        // Clients that started together refresh their metadata together, which real ones do not.
+        let metadata_age = |table: &str, age: Duration| {
+            let line = format!("{table} = {{ \"metadata.max.age.ms\" = {} }}\n", age.as_millis());
+            if event == Event::AddedPartitions {
+                line
+            } else {
+                String::new()
             }
+        };
+        for producers in &original.producers {
+            let mut keys = metadata_age("config", Duration::from_secs(1));
+            if producers.stop.is_some_and(|stop| stop < end) {
+                keys += &format!("stop = {}\n", duration(end));
+            }
+            body += &entry("producers", &producers.name, &keys);
         }
         for workers in &original.workers {
+            let mut keys = metadata_age("consumer", STALE_METADATA);
+            if workers.outputs().next().is_some() {
+                keys += &metadata_age("producer", Duration::from_secs(1));
+            }
             let is_slowed = |planned: &PlannedFault| {
                 let slowed = planned.fault.of_kind::<SlowProgram>().map(|slow| &slow.0);
                 matches!(slowed, Some(Target::Client(member)) if member.split('/').next() == Some(&workers.name))
             };
             // A handler that takes no time would never have a record in progress.
             if workers.processing.is_zero() && script.faults.iter().any(is_slowed) {
-                body += &format!("\n[[workers]]\nname = {}\nprocessing = \"1ms\"\n", text(&workers.name));
+                keys += "processing = \"1ms\"\n";
             }
+            body += &entry("workers", &workers.name, &keys);
         }
         for planned in &script.faults {
             body += &format!("\n{}", scenario::write_fault(planned).concise_item());
         }
-        let who = match aim {
-            _ if kind == Kind::LostResponses || kind.hits_consumers() => failure.target(),
-            Target::LeaderOf(..) if kind.has_lagging_followers() => format!("followers lag, and the {aim}"),
-            Target::LeaderOf(..) => format!("the {aim}"),
-            _ => aim.to_string(),
-        };
         Some(Variant {
-            kind,
-            title: format!("{who} {}", kind.verb()),
+            event,
+            title,
             waivers: String::new(),
             body,
         })
@@ -117,4 +114,12 @@ impl Variant {
             self.body
         )
     }
+}
+
+/// Changes some keys of an entry of the included file.
+fn entry(list: &str, name: &str, keys: &str) -> String {
+    if keys.is_empty() {
+        return String::new();
+    }
+    format!("\n[[{list}]]\nname = {}\n{keys}", text(name))
 }

@@ -7,6 +7,7 @@ use sim_scenario::faults::Target;
 use sim_scenario::scenario::{CommitMode, Keys, Scenario, Topic, WorkerGroup};
 use sim_scenario::toml_file::libraries;
 
+use super::event::Event::{self, AddedPartitions, Failure, ReadersDown};
 use crate::clients::ClientConfig;
 use crate::kind::Kind;
 use crate::results::Subject;
@@ -15,7 +16,7 @@ use crate::results::Subject;
 pub(super) struct Weakening {
     /// What `--accept` calls it.
     pub name: &'static str,
-    pub failures: &'static [Kind],
+    pub events: &'static [Event],
     /// Its edit for each topic or client whose setting is stronger.
     pub edits: fn(&Scenario) -> Vec<Edit>,
 }
@@ -29,15 +30,16 @@ pub(super) struct Edit {
     pub spellings: Vec<Vec<(String, String)>>,
     /// The topics and groups that it can harm.
     pub subjects: Vec<Subject>,
-    /// The brokers whose failure can expose it.
-    pub aim: Target,
+    /// The brokers or zones whose failure can expose it.
+    pub aims: Vec<Target>,
 }
 
-/// A scenario that is written for one of them is tried on all later ones, so those with broad failures come first.
+/// A scenario that is written for one of them is tried on all later ones, so those with broad failures come first,
+/// and the one with the longest failure comes last.
 pub(super) const ALL: [Weakening; 19] = [
     Weakening {
         name: "idempotence",
-        failures: &[Kind::LostResponses],
+        events: &[Failure(Kind::LostResponses)],
         edits: |scenario| {
             writers(scenario, &["enable.idempotence"], |config| {
                 config.enable_idempotence = false
@@ -46,7 +48,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "acks",
-        failures: &[Kind::PartialCut],
+        events: &[Failure(Kind::PartialCut)],
         edits: |scenario| {
             writers(scenario, &["acks", "enable.idempotence"], |config| {
                 if config.acks == AcksSetting::All {
@@ -57,7 +59,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "retries",
-        failures: &[Kind::BrokerCrash, Kind::PartialCut],
+        events: &[Failure(Kind::BrokerCrash), Failure(Kind::PartialCut)],
         edits: |scenario| {
             writers(scenario, &["retries", "enable.idempotence"], |config| {
                 if config.retries > 0 {
@@ -68,7 +70,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "delivery-timeout",
-        failures: &[Kind::BrokerCrash, Kind::PartialCut],
+        events: &[Failure(Kind::BrokerCrash), Failure(Kind::PartialCut)],
         edits: |scenario| {
             writers(scenario, &["delivery.timeout.ms", "request.timeout.ms"], |config| {
                 let short = 5_000 + config.linger_ms;
@@ -81,7 +83,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "min-insync-replicas",
-        failures: &[Kind::LagAndDiskLoss],
+        events: &[Failure(Kind::LagAndDiskLoss)],
         edits: |scenario| {
             topics(scenario, ".config", |topic| {
                 (topic.config.min_insync_replicas > 1).then(|| settings([("min.insync.replicas", "1")]))
@@ -90,17 +92,17 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "one-replica",
-        failures: &[Kind::DiskLoss],
+        events: &[Failure(Kind::DiskLoss)],
         edits: |scenario| topics(scenario, "", |topic| replicas(topic, 1)),
     },
     Weakening {
         name: "two-replicas",
-        failures: &[Kind::BrokerCrash, Kind::DiskLoss],
+        events: &[Failure(Kind::BrokerCrash), Failure(Kind::DiskLoss)],
         edits: |scenario| topics(scenario, "", |topic| replicas(topic, 2)),
     },
     Weakening {
         name: "unclean-elections",
-        failures: &[Kind::LagAndCrash],
+        events: &[Failure(Kind::LagAndCrash)],
         edits: |scenario| {
             topics(scenario, ".config", |topic| {
                 let is_clean = topic.replication_factor > 1 && !topic.config.unclean_leader_election_enable;
@@ -110,27 +112,27 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "racks",
-        failures: &[Kind::ZoneCrash],
+        events: &[Failure(Kind::ZoneCrash)],
         edits: racks,
     },
     Weakening {
         name: "offsets-topic",
-        failures: &[Kind::DiskLoss],
+        events: &[Failure(Kind::DiskLoss)],
         edits: offsets_topic,
     },
     Weakening {
         name: "commit-before",
-        failures: &[Kind::ConsumerCrash],
+        events: &[Failure(Kind::ConsumerCrash)],
         edits: |scenario| workers(scenario, |workers| commit(workers, "before")),
     },
     Weakening {
         name: "commit-in-background",
-        failures: &[Kind::ConsumerCrash],
+        events: &[Failure(Kind::ConsumerCrash)],
         edits: |scenario| workers(scenario, |workers| commit(workers, "async-pool")),
     },
     Weakening {
         name: "offset-reset",
-        failures: &[Kind::ConsumerCrash],
+        events: &[AddedPartitions],
         edits: |scenario| {
             readers(scenario, "auto.offset.reset", |config| {
                 if config.auto_offset_reset == AutoOffsetReset::Earliest {
@@ -141,7 +143,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "isolation-level",
-        failures: &[Kind::ConsumerCrash, Kind::BrokerCrash],
+        events: &[Failure(Kind::ConsumerCrash), Failure(Kind::BrokerCrash)],
         edits: |scenario| {
             readers(scenario, "isolation.level", |config| {
                 config.isolation_level = IsolationLevel::ReadUncommitted;
@@ -150,7 +152,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "dropped-keys",
-        failures: &[Kind::BrokerCrash, Kind::ConsumerCrash],
+        events: &[Failure(Kind::BrokerCrash), Failure(Kind::ConsumerCrash)],
         edits: |scenario| {
             // Records keep their keys, so that their order can still be judged.
             let mut edits = writers(scenario, &["partitioner.ignore.keys"], |config| {
@@ -163,24 +165,12 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "salted-keys",
-        failures: &[Kind::BrokerCrash, Kind::ConsumerCrash],
+        events: &[Failure(Kind::BrokerCrash), Failure(Kind::ConsumerCrash)],
         edits: salted_keys,
     },
     Weakening {
-        name: "retention",
-        failures: &[Kind::ConsumerHang],
-        edits: |scenario| {
-            topics(scenario, ".config", |topic| {
-                let is_long = topic.config.retention_ms.get().is_none_or(|time| time > 60_000);
-                // A broker deletes only whole segments.
-                (is_long && topic.config.cleanup_policy.deletes())
-                    .then(|| settings([("retention.ms", "60000"), ("segment.ms", "60000")]))
-            })
-        },
-    },
-    Weakening {
         name: "half-the-workers",
-        failures: &[Kind::ConsumerCrash],
+        events: &[Failure(Kind::ConsumerCrash)],
         edits: |scenario| {
             workers(scenario, |workers| {
                 (workers.count > 1).then(|| settings([("count", &(workers.count / 2).to_string())]))
@@ -189,7 +179,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "session-timeout",
-        failures: &[Kind::ConsumerCrash],
+        events: &[Failure(Kind::ConsumerCrash)],
         edits: |scenario| {
             let mut edits = readers(scenario, "session.timeout.ms", |config| {
                 if config.group_protocol == GroupProtocol::Classic {
@@ -198,6 +188,18 @@ pub(super) const ALL: [Weakening; 19] = [
             });
             edits.retain(|edit| edit.table.starts_with("workers"));
             edits
+        },
+    },
+    Weakening {
+        name: "retention",
+        events: &[ReadersDown],
+        edits: |scenario| {
+            topics(scenario, ".config", |topic| {
+                let is_long = topic.config.retention_ms.get().is_none_or(|time| time > 60_000);
+                // A broker deletes only whole segments.
+                (is_long && topic.config.cleanup_policy.deletes())
+                    .then(|| settings([("retention.ms", "60000"), ("segment.ms", "60000")]))
+            })
         },
     },
 ];
@@ -238,9 +240,7 @@ fn edit(scenario: &Scenario, owner: &str, table: String, spellings: Vec<Settings
         table,
         spellings,
         subjects,
-        aim: topics
-            .first()
-            .map_or(Target::Controller, |topic| leader(scenario, topic)),
+        aims: Vec::from_iter(topics.iter().map(|topic| leader(scenario, topic))),
     }
 }
 
@@ -369,10 +369,10 @@ fn replicas(topic: &Topic, count: u16) -> Option<Settings> {
 }
 
 /// The edit of a setting of the whole cluster.
-fn of_cluster(scenario: &Scenario, table: &str, weak: Settings, aim: Target) -> Edit {
+fn of_cluster(scenario: &Scenario, table: &str, weak: Settings, aims: Vec<Target>) -> Edit {
     let topics = Vec::from_iter(scenario.topics.iter().map(|topic| topic.name.as_str()));
     Edit {
-        aim,
+        aims,
         ..edit(scenario, "cluster", table.to_owned(), vec![weak], &topics)
     }
 }
@@ -382,12 +382,12 @@ fn racks(scenario: &Scenario) -> Vec<Edit> {
     if zones.len() < 2 || !scenario.cluster.is_rack_aware {
         return Vec::new();
     }
-    let aim = Target::Zone(zones[0].to_string());
+    let aims = Vec::from_iter(zones.iter().map(|zone| Target::Zone(zone.to_string())));
     vec![of_cluster(
         scenario,
         "cluster",
         settings([("rack_aware", "false")]),
-        aim,
+        aims,
     )]
 }
 
@@ -399,7 +399,7 @@ fn offsets_topic(scenario: &Scenario) -> Vec<Edit> {
             scenario,
             "cluster.config",
             weak,
-            Target::CoordinatorOf(workers.group.clone()),
+            vec![Target::CoordinatorOf(workers.group.clone())],
         )
     };
     Vec::from_iter(scenario.workers.first().filter(|_| is_replicated).map(edit))

@@ -1,0 +1,108 @@
+//! The failures and operations that `trial mutate` adds to a scenario.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+
+use sim_scenario::faults::create_partitions::CreatePartitions;
+use sim_scenario::faults::pause::Pause;
+use sim_scenario::faults::stop::Stop;
+use sim_scenario::faults::{PlannedFault, Target};
+use sim_scenario::scenario::{Scenario, WorkerGroup};
+
+use crate::failure::Failure;
+use crate::faults::{Script, instances};
+use crate::kind::Kind;
+use crate::layout::Domain;
+
+/// A consumer notices added partitions this much later than a producer.
+pub(super) const STALE_METADATA: Duration = Duration::from_secs(30);
+
+/// It covers the minute for which a segment is open, a retention of one minute, and a check of the broker.
+const DOWNTIME: Duration = Duration::from_secs(150);
+
+/// What can expose a weakening.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Event {
+    Failure(Kind),
+    /// Every topic that workers read gets more partitions, for which their groups have no committed offset.
+    AddedPartitions,
+    /// All workers and consumers are down for longer than a short retention.
+    ReadersDown,
+}
+
+impl Event {
+    pub fn name(self) -> &'static str {
+        match self {
+            Event::Failure(kind) => kind.name(),
+            Event::AddedPartitions => "added-partitions",
+            Event::ReadersDown => "consumers-down",
+        }
+    }
+
+    /// Whether it strikes particular brokers.
+    pub fn is_aimed(self) -> bool {
+        matches!(self, Event::Failure(kind) if kind != Kind::LostResponses && !kind.hits_consumers())
+    }
+
+    /// Its faults, and a clause that describes them.
+    pub fn script(self, scenario: &Scenario, aim: &Target, start: Duration) -> (Script, String) {
+        let kind = match self {
+            Event::Failure(kind) => kind,
+            Event::AddedPartitions => return (add_partitions(scenario, start), "partitions are added".to_owned()),
+            Event::ReadersDown => return (stop_readers(scenario, start), "all consumers are down".to_owned()),
+        };
+        let mut failure = Failure::of(kind);
+        if let Target::Zone(zone) = aim {
+            failure.domain = Domain::zone(&scenario.cluster, zone);
+        }
+        let who = match aim {
+            _ if !self.is_aimed() => failure.target(),
+            Target::LeaderOf(..) if kind.has_lagging_followers() => format!("followers lag, and the {aim}"),
+            Target::LeaderOf(..) => format!("the {aim}"),
+            _ => aim.to_string(),
+        };
+        let script = Script::aimed(&failure, aim.clone(), scenario, start, &BTreeSet::new());
+        (script, format!("{who} {}", kind.verb()))
+    }
+}
+
+fn add_partitions(scenario: &Scenario, start: Duration) -> Script {
+    let inputs = Vec::from_iter(scenario.workers.iter().flat_map(WorkerGroup::subscription));
+    let topics = scenario
+        .topics
+        .iter()
+        .filter(|topic| inputs.contains(&topic.name.as_str()));
+    let faults = topics.map(|topic| {
+        let added = CreatePartitions {
+            topic: topic.name.clone(),
+            partitions: topic.partitions * 2 + 1,
+        };
+        PlannedFault::once(start, None, added.into())
+    });
+    Script {
+        faults: faults.collect(),
+        end: start + STALE_METADATA,
+    }
+}
+
+fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
+    let workers = Vec::from_iter(scenario.workers.iter().flat_map(|one| instances(&one.name, one.count)));
+    let consumers = Vec::from_iter(
+        scenario
+            .consumers
+            .iter()
+            .flat_map(|one| instances(&one.name, one.count)),
+    );
+    let mut script = Script {
+        faults: Vec::new(),
+        end: start,
+    };
+    if !workers.is_empty() {
+        script.add(start, DOWNTIME, Stop(Target::Several(workers)));
+    }
+    // A consumer without a group keeps its position only in memory.
+    if !consumers.is_empty() {
+        script.add(start, DOWNTIME, Pause(Target::Several(consumers)));
+    }
+    script
+}
