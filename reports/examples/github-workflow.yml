@@ -45,6 +45,15 @@ jobs:
         with:
           name: trial-${{ matrix.shard }}
           path: trial-runs/ci
+  mutate:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: pipx install "${TRIAL_PACKAGE:?set this repository variable}"
+      # Fails if the scenarios would let a weaker setting pass. Run it without `--no-write` to get the missing ones.
+      - run: trial mutate scenarios --no-write --markdown "$GITHUB_STEP_SUMMARY"
   summary:
     needs: nightly
     if: always() && github.event_name == 'schedule'
