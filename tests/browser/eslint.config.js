@@ -16,7 +16,10 @@ module.exports = [
       // The page's scripts share one scope, which only tsc sees as a whole.
       "no-undef": "off",
       "no-unused-vars": ["error", { vars: "local" }],
-      "no-restricted-properties": ["error", ...parsesMarkup.map((property) => ({ property, message: "Users' text must stay text." }))],
+      "no-restricted-properties": [
+        "error",
+        ...parsesMarkup.map((property) => ({ property, message: "Users' text must stay text." })),
+      ],
     },
   },
 ];

@@ -28,7 +28,9 @@ function trial(status, ...args) {
 
 /** The outermost report of a trial below a folder. @param {string} folder */
 function findReport(folder) {
-  const files = fs.readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((file) => path.basename(file) === "report.html");
+  const files = fs
+    .readdirSync(folder, { recursive: true, encoding: "utf8" })
+    .filter((file) => path.basename(file) === "report.html");
   assert.notEqual(files.length, 0, `no report in ${folder}`);
   return path.join(folder, files.sort((one, other) => one.length - other.length)[0]);
 }
@@ -48,12 +50,22 @@ function readData(file) {
 /** Writes a copy of a report with other data. @param {string} file @param {string} name @param {ReportData} data */
 function withData(file, name, data) {
   const copy = path.join(scratch(name), "report.html");
-  fs.writeFileSync(copy, fs.readFileSync(file, "utf8").replace(DATA, () => JSON.stringify(data).replaceAll("<", "\\u003c")));
+  fs.writeFileSync(
+    copy,
+    fs.readFileSync(file, "utf8").replace(DATA, () => JSON.stringify(data).replaceAll("<", "\\u003c")),
+  );
   return copy;
 }
 
 function launch() {
-  const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+  const args = [
+    "--disable-gpu",
+    "--disable-quic",
+    "--no-first-run",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+  ];
   return chromium.launch({ executablePath: CHROMIUM, args });
 }
 
@@ -81,7 +93,8 @@ async function visit(browser, file, use, { fragment = "", ...options } = {}) {
     dialog.dismiss();
   });
   page.on("request", (request) => {
-    if (!request.isNavigationRequest() || !request.url().startsWith("file:")) problems.push(`request: ${request.url()}`);
+    if (!request.isNavigationRequest() || !request.url().startsWith("file:"))
+      problems.push(`request: ${request.url()}`);
   });
   try {
     await page.goto(pathToFileURL(file) + fragment);
@@ -132,17 +145,32 @@ async function changed(page, act) {
     let start = performance.now();
     addEventListener("click", () => (start = performance.now()), { capture: true, once: true });
     /** @type {Promise<number>} */
-    const drawn = new Promise((done, fail) => new MutationObserver((_, observer) => {
-      const problem = document.querySelector(".problem:not([hidden])");
-      if (problem) fail(new Error(problem.textContent ?? ""));
-      else if (!old?.isConnected) requestAnimationFrame(() => done(performance.now() - start));
-      else return;
-      observer.disconnect();
-    }).observe(document.body, { childList: true, subtree: true }));
+    const drawn = new Promise((done, fail) =>
+      new MutationObserver((_, observer) => {
+        const problem = document.querySelector(".problem:not([hidden])");
+        if (problem) fail(new Error(problem.textContent ?? ""));
+        else if (!old?.isConnected) requestAnimationFrame(() => done(performance.now() - start));
+        else return;
+        observer.disconnect();
+      }).observe(document.body, { childList: true, subtree: true }),
+    );
     return { drawn };
   });
   await act();
   return wait.evaluate(({ drawn }) => drawn);
 }
 
-module.exports = { ROOT, changed, findReport, launch, makeReport, play, readData, scratch, settle, trial, visit, withData };
+module.exports = {
+  ROOT,
+  changed,
+  findReport,
+  launch,
+  makeReport,
+  play,
+  readData,
+  scratch,
+  settle,
+  trial,
+  visit,
+  withData,
+};

@@ -18,14 +18,19 @@ async function main() {
       const file = path.join(scratch("redraw"), `${name}.toml`);
       for (let round = 0; round < ROUNDS; round++) {
         redraws.push(await changed(page, () => page.getByRole("button", { name: "Another seed" }).click()));
-        const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("button", { name: "Download" }).click()]);
+        const [download] = await Promise.all([
+          page.waitForEvent("download"),
+          page.getByRole("button", { name: "Download" }).click(),
+        ]);
         await download.saveAs(file);
         const start = performance.now();
         trial(0, "run", file, "--no-plots", "--keep", "--out", scratch("redraw/out"));
         runs.push(performance.now() - start);
       }
       const [redraw, run] = [median(redraws), median(runs)];
-      console.log(`${name}: redrawn in ${redraw.toFixed(0)} ms, run in ${run.toFixed(0)} ms: ${(redraw / run).toFixed(2)} times`);
+      console.log(
+        `${name}: redrawn in ${redraw.toFixed(0)} ms, run in ${run.toFixed(0)} ms: ${(redraw / run).toFixed(2)} times`,
+      );
     });
   }
   await browser.close();

@@ -13,19 +13,36 @@ function chanceTrack({ timeline, jumps }) {
     const element = lineChart([{ tone: "finding", points }], (percent) => percent / 100, zoom);
     withTip(element, (event) => {
       const time = timeAt(event, element, zoom);
-      const nearest = timeline.reduce((best, moment) => (Math.abs(moment.seconds - time) < Math.abs(best.seconds - time) ? moment : best));
+      const nearest = timeline.reduce((best, moment) =>
+        Math.abs(moment.seconds - time) < Math.abs(best.seconds - time) ? moment : best,
+      );
       return [note(`from ${formatTime(nearest.seconds)}`), `${formatChance(nearest.chance)} failed`];
     });
     return [...jumps.map(({ from, to }) => band("jump", { from: from.seconds, to: to.seconds }, zoom)), element];
   };
-  return { label: html("div", { class: "scale" }, html("span", {}, "100 %"), html("span", {}, "0")), kind: "chart", draw };
+  return {
+    label: html("div", { class: "scale" }, html("span", {}, "100 %"), html("span", {}, "0")),
+    kind: "chart",
+    draw,
+  };
 }
 
 /** @param {NonNullable<Diagnosis["why"]>["jumps"][number]} jump */
 function describeJump({ from, to, events }) {
-  const span = button(formatSpan({ from: from.seconds, to: to.seconds }), () => selectSpan(from.seconds, to.seconds), { class: "link", title: "Select this span" });
-  return html("div", {}, html("p", {}, html("strong", {}, `${percentAt(from)} % → ${percentAt(to)} % `), span),
-    html("ul", {}, events.map((event) => html("li", {}, event))));
+  const span = button(formatSpan({ from: from.seconds, to: to.seconds }), () => selectSpan(from.seconds, to.seconds), {
+    class: "link",
+    title: "Select this span",
+  });
+  return html(
+    "div",
+    {},
+    html("p", {}, html("strong", {}, `${percentAt(from)} % → ${percentAt(to)} % `), span),
+    html(
+      "ul",
+      {},
+      events.map((event) => html("li", {}, event)),
+    ),
+  );
 }
 
 function chanceView() {
@@ -37,8 +54,17 @@ function chanceView() {
   const jumps = html("div", { class: "columns" });
   watch(["span"], () => {
     const shown = why.jumps.filter(({ from, to }) => overlaps({ from: from.seconds, to: to.seconds }, state.span));
-    fill(jumps, shown.map(describeJump), shown.length === 0 && note(state.span ? "No jump in the selection." : "The chance has no jump."));
+    fill(
+      jumps,
+      shown.map(describeJump),
+      shown.length === 0 && note(state.span ? "No jump in the selection." : "The chance has no jump."),
+    );
   });
-  return section("chance", "Chance of failure", [note("Reruns that continue from each moment with fresh randomness. A jump marks a cause.")],
-    plot([], () => [chanceTrack(why)]), jumps);
+  return section(
+    "chance",
+    "Chance of failure",
+    [note("Reruns that continue from each moment with fresh randomness. A jump marks a cause.")],
+    plot([], () => [chanceTrack(why)]),
+    jumps,
+  );
 }

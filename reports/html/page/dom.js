@@ -73,8 +73,18 @@ function note(...children) {
 
 /** @param {string[]} headings @param {(Child | Child[])[][]} rows */
 function table(headings, rows) {
-  const head = html("tr", {}, headings.map((text) => html("th", { scope: "col" }, text)));
-  const body = rows.map((cells) => html("tr", {}, cells.map((cell) => html("td", {}, cell))));
+  const head = html(
+    "tr",
+    {},
+    headings.map((text) => html("th", { scope: "col" }, text)),
+  );
+  const body = rows.map((cells) =>
+    html(
+      "tr",
+      {},
+      cells.map((cell) => html("td", {}, cell)),
+    ),
+  );
   return html("div", { class: "scrolls" }, html("table", {}, html("thead", {}, head), html("tbody", {}, body)));
 }
 
@@ -136,10 +146,18 @@ function withTip(element, lines) {
 
 /** @param {PointerEvent} event */
 function showTip(event) {
-  const lines = event.buttons ? [] : event.composedPath().flatMap((target) => tips.get(target)?.(event) ?? []).filter(Boolean);
+  const lines = event.buttons
+    ? []
+    : event
+        .composedPath()
+        .flatMap((target) => tips.get(target)?.(event) ?? [])
+        .filter(Boolean);
   tooltip.hidden = lines.length === 0;
   if (tooltip.hidden) return;
-  fill(tooltip, lines.map((line) => html("div", {}, line)));
+  fill(
+    tooltip,
+    lines.map((line) => html("div", {}, line)),
+  );
   const { clientWidth, clientHeight } = document.documentElement;
   /** @param {number} at @param {number} size @param {number} room */
   const beside = (at, size, room) => Math.max(4, at + 16 + size < room ? at + 14 : at - 14 - size);

@@ -27,9 +27,12 @@ function hopArrow(hop, namesInput) {
   const isOff = (lacking > 0 && guarantee !== "at-most-once") || (hop.repeated > 0 && guarantee !== "at-least-once");
   const tone = isOff && report.verdict === "violation" ? "bad" : isOff || hop.total === 0 ? "warn" : "good";
   const counts = `${formatNumber(hop.matched)} of ${isAggregate ? formatCount(hop.total, "key") : formatNumber(hop.total)}`;
-  return html("div", { class: "hop" },
+  return html(
+    "div",
+    { class: "hop" },
     html("div", {}, namesInput && `${from}: `, badge(hop.total === 0 ? "nothing compared" : counts, tone)),
-    html("div", {}, [guarantee, ...extras.map(([word, count]) => `${formatNumber(count)} ${word}`)].join(", ")));
+    html("div", {}, [guarantee, ...extras.map(([word, count]) => `${formatNumber(count)} ${word}`)].join(", ")),
+  );
 }
 
 /** A place, or several that share the ids, and what follows from there.
@@ -38,8 +41,14 @@ function hopArrow(hop, namesInput) {
  * @returns {Child[]}
  */
 function flowFrom(places, branches) {
-  const box = html("div", { class: "place" }, places.map((place, index) => html("div", {}, index > 0 && "or ", html("code", {}, place))));
-  const items = branches.map(({ hop, next }) => html("li", {}, hopArrow(hop, places.length > 1), flowFrom(hop.route.to, next)));
+  const box = html(
+    "div",
+    { class: "place" },
+    places.map((place, index) => html("div", {}, index > 0 && "or ", html("code", {}, place))),
+  );
+  const items = branches.map(({ hop, next }) =>
+    html("li", {}, hopArrow(hop, places.length > 1), flowFrom(hop.route.to, next)),
+  );
   return [box, items.length > 0 && html("ul", {}, items)];
 }
 
@@ -51,5 +60,13 @@ function flowView() {
     const branches = takeBranches([input], rest);
     return branches.length > 0 && html("div", { class: "tree" }, flowFrom([input], branches));
   });
-  return trees.length > 0 && html("div", { id: "flow", role: "group", "aria-label": "Flow of the pipelines", tabindex: 0 }, html("h3", {}, "Pipelines"), trees);
+  return (
+    trees.length > 0 &&
+    html(
+      "div",
+      { id: "flow", role: "group", "aria-label": "Flow of the pipelines", tabindex: 0 },
+      html("h3", {}, "Pipelines"),
+      trees,
+    )
+  );
 }

@@ -33,7 +33,8 @@ function formatSpan({ from, to }) {
 
 /** @param {number} value @param {string} unit @returns {string} */
 function formatValue(value, unit) {
-  if (unit === "ms" && value >= 600e3) return value >= 3600e3 ? `${formatNumber(value / 3600e3)} h` : `${formatNumber(value / 60e3)} min`;
+  if (unit === "ms" && value >= 600e3)
+    return value >= 3600e3 ? `${formatNumber(value / 3600e3)} h` : `${formatNumber(value / 60e3)} min`;
   if (unit === "ms") return formatDuration(value / 1e3);
   if (unit === "bytes/s") return `${formatValue(value, "bytes")}/s`;
   if (unit !== "bytes") return `${formatNumber(value)} ${unit}`;

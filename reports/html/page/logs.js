@@ -18,23 +18,41 @@ function offsetRanges({ replicas, offset }) {
 function logEnds({ ends }, time) {
   const index = partitionPoint(ends.time, (changed) => changed <= time) - 1;
   if (index < 0) return [];
-  return Object.entries({ start: ends.start[index], "high watermark": ends.high_watermark[index], flushed: ends.flushed[index], end: ends.end[index] });
+  return Object.entries({
+    start: ends.start[index],
+    "high watermark": ends.high_watermark[index],
+    flushed: ends.flushed[index],
+    end: ends.end[index],
+  });
 }
 
 /** The last batch that a replica had appended at an offset by `time`. @param {ReplicaLog} replica @param {number} offset @param {number} time */
 function batchAt({ batches }, offset, time) {
-  const batch = batches.filter(({ first, last, appended }) => first <= offset && offset <= last && appended <= time)
-    .sort((one, other) => one.appended - other.appended).at(-1);
+  const batch = batches
+    .filter(({ first, last, appended }) => first <= offset && offset <= last && appended <= time)
+    .sort((one, other) => one.appended - other.appended)
+    .at(-1);
   return batch && { ...batch, isGone: batch.removed !== null && batch.removed <= time };
 }
 
 /** @param {ReturnType<typeof batchAt>} batch @param {string[]} ends The ends of the log that follow this cell. */
 function logCell(batch, ends) {
-  const content = batch && withTip(
-    html("div", { class: `batch ${batch.isGone ? "gone" : hue(batch.epoch)}` },
-      html("span", {}, batch.label), html("span", { class: "note" }, batch.isGone ? batch.cause : `epoch ${batch.epoch}`)),
-    () => [html("strong", {}, batch.label), `offsets ${batch.first} to ${batch.last}, leader epoch ${batch.epoch}`,
-      `appended at ${formatTime(batch.appended)}`, batch.removed !== null && `${batch.cause} at ${formatTime(batch.removed)}`]);
+  const content =
+    batch &&
+    withTip(
+      html(
+        "div",
+        { class: `batch ${batch.isGone ? "gone" : hue(batch.epoch)}` },
+        html("span", {}, batch.label),
+        html("span", { class: "note" }, batch.isGone ? batch.cause : `epoch ${batch.epoch}`),
+      ),
+      () => [
+        html("strong", {}, batch.label),
+        `offsets ${batch.first} to ${batch.last}, leader epoch ${batch.epoch}`,
+        `appended at ${formatTime(batch.appended)}`,
+        batch.removed !== null && `${batch.cause} at ${formatTime(batch.removed)}`,
+      ],
+    );
   return html("td", {}, content, ends.length > 0 && html("div", { class: "ends" }, `↑ ${ends.join(", ")}`));
 }
 
@@ -44,27 +62,58 @@ function logTable(logs, time) {
   const heads = logs.replicas.map(({ node }, column) => {
     const role = roleAt(node, logs.partition, time);
     const outage = outageAt(node, time);
-    return html("th", { scope: "col" }, html("strong", {}, nodeName(node)), " ", outage && badge(outage.state, "bad"), " ",
+    return html(
+      "th",
+      { scope: "col" },
+      html("strong", {}, nodeName(node)),
+      " ",
+      outage && badge(outage.state, "bad"),
+      " ",
       role && badge(`${role.role}, epoch ${role.epoch}`, role.role === "leader" ? "allowed" : "plain"),
-      html("div", {}, ends[column].map(([name, offset]) => `${name} ${offset}`).join(" · ") || "no log yet"));
+      html("div", {}, ends[column].map(([name, offset]) => `${name} ${offset}`).join(" · ") || "no log yet"),
+    );
   });
   const rows = offsetRanges(logs).map(({ first, last }) => {
     const batches = logs.replicas.map((replica) => batchAt(replica, first, time));
     const isEmpty = batches.every((batch) => !batch);
     if (isEmpty && first !== logs.offset) return null;
-    const contents = new Set(batches.flatMap((batch) => (batch && !batch.isGone ? `${batch.epoch} ${batch.label}` : [])));
+    const contents = new Set(
+      batches.flatMap((batch) => (batch && !batch.isGone ? `${batch.epoch} ${batch.label}` : [])),
+    );
     const cells = batches.map((batch, column) =>
-      logCell(batch, ends[column].filter(([name, offset]) => name !== "start" && first < offset && offset <= last + 1).map(([name]) => name)));
-    const offsets = html("th", { scope: "row" }, first === last ? String(first) : `${first}–${last}`, " ", contents.size > 1 && badge("differ", "bad"));
-    return html("tr", { class: first === logs.offset ? "named" : undefined }, offsets,
-      isEmpty ? html("td", { colspan: cells.length }, "No replica has this offset at the cursor.") : cells);
+      logCell(
+        batch,
+        ends[column]
+          .filter(([name, offset]) => name !== "start" && first < offset && offset <= last + 1)
+          .map(([name]) => name),
+      ),
+    );
+    const offsets = html(
+      "th",
+      { scope: "row" },
+      first === last ? String(first) : `${first}–${last}`,
+      " ",
+      contents.size > 1 && badge("differ", "bad"),
+    );
+    return html(
+      "tr",
+      { class: first === logs.offset ? "named" : undefined },
+      offsets,
+      isEmpty ? html("td", { colspan: cells.length }, "No replica has this offset at the cursor.") : cells,
+    );
   });
-  return html("table", { style: `min-width:${130 + 190 * heads.length}px` }, html("thead", {}, html("tr", {}, html("th", { scope: "col" }, "Offset"), heads)), html("tbody", {}, rows));
+  return html(
+    "table",
+    { style: `min-width:${130 + 190 * heads.length}px` },
+    html("thead", {}, html("tr", {}, html("th", { scope: "col" }, "Offset"), heads)),
+    html("tbody", {}, rows),
+  );
 }
 
 /** Scrolls a box so that a child is in its middle. @param {HTMLElement} box @param {Element | null} child */
 function centre(box, child) {
-  if (child) box.scrollTop += child.getBoundingClientRect().top - box.getBoundingClientRect().top - box.clientHeight / 2;
+  if (child)
+    box.scrollTop += child.getBoundingClientRect().top - box.getBoundingClientRect().top - box.clientHeight / 2;
 }
 
 function logsView() {

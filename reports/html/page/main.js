@@ -3,8 +3,15 @@
 /** The whole trial in one strip, for moving the cursor from anywhere on the page. */
 function overview() {
   const overlay = html("div", { class: "overlay" });
-  const strip = html("div", { class: "overview", title: "Drag to move the cursor" }, report.faults.map((fault) => band("shade", fault, wholeTrial)), overlay);
-  watch(["zoom", "span", "cursor", "finding"], () => fill(overlay, state.zoom !== wholeTrial && band("zoomed", state.zoom, wholeTrial), markers(wholeTrial)));
+  const strip = html(
+    "div",
+    { class: "overview", title: "Drag to move the cursor" },
+    report.faults.map((fault) => band("shade", fault, wholeTrial)),
+    overlay,
+  );
+  watch(["zoom", "span", "cursor", "finding"], () =>
+    fill(overlay, state.zoom !== wholeTrial && band("zoomed", state.zoom, wholeTrial), markers(wholeTrial)),
+  );
   strip.addEventListener("pointerdown", (event) => {
     strip.setPointerCapture(event.pointerId);
     moveCursor(timeAt(event, strip, wholeTrial));
@@ -23,11 +30,33 @@ function topBar(nav) {
     selection.textContent = state.span && `${formatSpan(state.span)} ×`;
   });
   watch(["playing"], () => statusLine.setAttribute("aria-live", state.playing ? "off" : "polite"));
-  watch(["cursor", "event"], () => fill(statusLine, html("strong", {}, formatTime(state.cursor)), state.event !== null && ` ${eventSentence(state.event)}`));
-  return html("header", {},
-    html("div", { class: "heading" }, badge(report.verdict), html("strong", { class: "name" }, report.scenario), note(`seed ${report.seed}`),
-      nav, html("div", { class: "tools" }, button("Theme", switchTheme), button("Keys", () => helpDialog.showModal()))),
-    overview(), html("div", { class: "heading" }, statusLine, selection));
+  watch(["cursor", "event"], () =>
+    fill(
+      statusLine,
+      html("strong", {}, formatTime(state.cursor)),
+      state.event !== null && ` ${eventSentence(state.event)}`,
+    ),
+  );
+  return html(
+    "header",
+    {},
+    html(
+      "div",
+      { class: "heading" },
+      badge(report.verdict),
+      html("strong", { class: "name" }, report.scenario),
+      note(`seed ${report.seed}`),
+      nav,
+      html(
+        "div",
+        { class: "tools" },
+        button("Theme", switchTheme),
+        button("Keys", () => helpDialog.showModal()),
+      ),
+    ),
+    overview(),
+    html("div", { class: "heading" }, statusLine, selection),
+  );
 }
 
 function main() {
@@ -39,12 +68,14 @@ function main() {
       nav.append(button(view.id, () => showView(view.id), { title: `Key ${VIEWS.indexOf(view.id) + 1}` }));
     }
   };
-  const addDetails = () => addViews(timelineView(), chanceView(), clusterView(), logsView(), messagesView(), eventsView());
+  const addDetails = () =>
+    addViews(timelineView(), chanceView(), clusterView(), logsView(), messagesView(), eventsView());
   // Under `trial play`, the page around this one has the counts and the scenario.
   if (report.is_playable) addViews(pictureView(), verdictView());
   else addViews(verdictView(), pictureView(), scenarioView());
   // `trial play` loads a report for each change, so the picture is shown before the views below it are built.
-  if (report.is_playable && !VIEWS.includes(state.view)) addEventListener("load", () => requestAnimationFrame(() => setTimeout(addDetails)));
+  if (report.is_playable && !VIEWS.includes(state.view))
+    addEventListener("load", () => requestAnimationFrame(() => setTimeout(addDetails)));
   else addDetails();
   const bar = topBar(nav);
   document.body.append(bar, content, helpDialog, tooltip);
@@ -62,7 +93,8 @@ function main() {
   });
   addEventListener("keydown", onKey);
   addEventListener("pointermove", showTip);
-  for (const type of ["scroll", "keydown", "pointerleave"]) document.addEventListener(type, () => (tooltip.hidden = true), { capture: type === "scroll" });
+  for (const type of ["scroll", "keydown", "pointerleave"])
+    document.addEventListener(type, () => (tooltip.hidden = true), { capture: type === "scroll" });
 }
 
 main();

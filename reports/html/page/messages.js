@@ -8,9 +8,14 @@ const messageOfEvent = new Map(trace.messages.event.map((event, message) => [eve
 
 /** The events that have a row, in order. */
 function diagramEvents() {
-  const messages = state.traffic ? trace.messages.event : trace.messages.witness.map((message) => trace.messages.event[message]);
+  const messages = state.traffic
+    ? trace.messages.event
+    : trace.messages.witness.map((message) => trace.messages.event[message]);
   const findings = report.findings.flatMap((finding) => finding.event ?? []);
-  return eventsWithin([...new Set([...messages, ...witnessEvents, ...findings])].sort((one, other) => one - other), state.span);
+  return eventsWithin(
+    [...new Set([...messages, ...witnessEvents, ...findings])].sort((one, other) => one - other),
+    state.span,
+  );
 }
 
 /** @param {EventIndex} event */
@@ -27,7 +32,8 @@ function diagramShape(events, row, x) {
   const y = (row + 0.5) * DIAGRAM_ROW;
   const message = messageOfEvent.get(event);
   const [from, to] = nodesOfRow(event).map(x);
-  if (message === undefined) return from !== undefined && svg("circle", { class: eventKind(event), cx: from, cy: y, r: 4.5 });
+  if (message === undefined)
+    return from !== undefined && svg("circle", { class: eventKind(event), cx: from, cy: y, r: 4.5 });
   const { sent, received, label } = trace.messages;
   const tone = trace.strings[label[message]].endsWith("response") ? "response" : "request";
   if (received[message] === null) {
@@ -35,10 +41,20 @@ function diagramShape(events, row, x) {
     return svg("path", { class: "lost", d: `M${from} ${y}H${end}m-4 -4l8 8m0 -8l-8 8` });
   }
   // A message departs just below the last row that is not later.
-  const departure = (Math.min(row, partitionPoint(events, (other) => eventTimes[other] <= sent[message])) - 0.3) * DIAGRAM_ROW;
+  const departure =
+    (Math.min(
+      row,
+      partitionPoint(events, (other) => eventTimes[other] <= sent[message]),
+    ) -
+      0.3) *
+    DIAGRAM_ROW;
   const angle = (Math.atan2(y - departure, to - from) * 180) / Math.PI;
-  return svg("g", { class: tone }, svg("path", { d: `M${from} ${departure}L${to} ${y}` }),
-    svg("polygon", { points: "0,0 -8,-3.5 -8,3.5", transform: `translate(${to} ${y}) rotate(${angle})` }));
+  return svg(
+    "g",
+    { class: tone },
+    svg("path", { d: `M${from} ${departure}L${to} ${y}` }),
+    svg("polygon", { points: "0,0 -8,-3.5 -8,3.5", transform: `translate(${to} ${y}) rotate(${angle})` }),
+  );
 }
 
 /** @param {EventIndex[]} events @param {number} room In pixels. */
@@ -51,16 +67,43 @@ function diagram(events, room) {
   const rows = events.map((event) => {
     const message = messageOfEvent.get(event);
     const label = message !== undefined && trace.strings[trace.messages.label[message]];
-    const row = html("div", { class: "row" }, html("span", { class: "time" }, formatTime(eventTimes[event], 6)), html("span"),
-      html(label ? "span" : "strong", { class: eventKind(event) }, eventSentence(event)));
+    const row = html(
+      "div",
+      { class: "row" },
+      html("span", { class: "time" }, formatTime(eventTimes[event], 6)),
+      html("span"),
+      html(label ? "span" : "strong", { class: eventKind(event) }, eventSentence(event)),
+    );
     row.addEventListener("click", () => selectEvent(event));
-    return withTip(row, () => [eventSentence(event), message !== undefined && note(`${label}, sent at ${formatTime(trace.messages.sent[message], 6)}`,
-      trace.messages.received[message] === null && ", never arrived")]);
+    return withTip(row, () => [
+      eventSentence(event),
+      message !== undefined &&
+        note(
+          `${label}, sent at ${formatTime(trace.messages.sent[message], 6)}`,
+          trace.messages.received[message] === null && ", never arrived",
+        ),
+    ]);
   });
-  const names = html("div", { class: "names" }, nodes.map((node) => html("span", { title: nodeName(node), style: `width:${column}px` }, nodeName(node))));
-  const picture = svg("svg", { width, height }, nodes.map((node) => svg("path", { class: "lifeline", d: `M${x(node)} 0V${height}` })),
-    events.map((_, row) => diagramShape(events, row, x)));
-  return { rows, element: html("div", { class: "diagram", style: `--lines:${width}px;--row:${DIAGRAM_ROW}px` }, names, html("div", { class: "rows" }, rows, picture)) };
+  const names = html(
+    "div",
+    { class: "names" },
+    nodes.map((node) => html("span", { title: nodeName(node), style: `width:${column}px` }, nodeName(node))),
+  );
+  const picture = svg(
+    "svg",
+    { width, height },
+    nodes.map((node) => svg("path", { class: "lifeline", d: `M${x(node)} 0V${height}` })),
+    events.map((_, row) => diagramShape(events, row, x)),
+  );
+  return {
+    rows,
+    element: html(
+      "div",
+      { class: "diagram", style: `--lines:${width}px;--row:${DIAGRAM_ROW}px` },
+      names,
+      html("div", { class: "rows" }, rows, picture),
+    ),
+  };
 }
 
 function messagesView() {
@@ -83,9 +126,12 @@ function messagesView() {
     const end = first + DIAGRAM_ROWS;
     const drawn = diagram(events.slice(first, end), box.clientWidth);
     rows = drawn.rows;
-    fill(box, first > 0 && button("Earlier", () => selectEvent(events[first - 1]), { class: "link" }),
+    fill(
+      box,
+      first > 0 && button("Earlier", () => selectEvent(events[first - 1]), { class: "link" }),
       rows.length > 0 ? drawn.element : note("No messages in the selection."),
-      end < events.length && button("Later", () => selectEvent(events[end]), { class: "link" }));
+      end < events.length && button("Later", () => selectEvent(events[end]), { class: "link" }),
+    );
     markCursor();
   };
   const toggle = button("All messages", () => update({ traffic: !state.traffic }));
@@ -96,7 +142,14 @@ function messagesView() {
     toggle.setAttribute("aria-pressed", String(state.traffic));
     draw();
   });
-  watch(["cursor", "event"], () => (currentRow() < first || currentRow() >= first + DIAGRAM_ROWS ? draw() : markCursor()));
+  watch(["cursor", "event"], () =>
+    currentRow() < first || currentRow() >= first + DIAGRAM_ROWS ? draw() : markCursor(),
+  );
   onWidth(box, draw);
-  return section("messages", "Messages", [summary, trace.messages.witness.length > 0 && html("div", { class: "tools" }, toggle)], box);
+  return section(
+    "messages",
+    "Messages",
+    [summary, trace.messages.witness.length > 0 && html("div", { class: "tools" }, toggle)],
+    box,
+  );
 }

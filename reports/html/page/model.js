@@ -5,10 +5,21 @@ const report = JSON.parse(document.getElementById("data")?.textContent ?? "");
 
 /** @type {Timeline} */
 const trace = report.timeline ?? {
-  format: 0, nodes: [], partitions: [], strings: [], kinds: [], omitted: 0,
+  format: 0,
+  nodes: [],
+  partitions: [],
+  strings: [],
+  kinds: [],
+  omitted: 0,
   events: { time: [], step: [], node: [], partition: [], kind: [], text: [], witness: [] },
   messages: { event: [], from: [], to: [], sent: [], received: [], label: [], witness: [] },
-  outages: [], leaders: [], roles: [], quorum: [], fencing: [], groups: [], logs: [],
+  outages: [],
+  leaders: [],
+  roles: [],
+  quorum: [],
+  fencing: [],
+  groups: [],
+  logs: [],
 };
 
 const eventTimes = trace.events.time;
@@ -81,7 +92,11 @@ function latest(changes, time) {
  * @param {T[]} changes
  */
 function withSpans(changes = []) {
-  return changes.map((change, index) => ({ ...change, from: change.time, to: changes[index + 1]?.time ?? wholeTrial.to }));
+  return changes.map((change, index) => ({
+    ...change,
+    from: change.time,
+    to: changes[index + 1]?.time ?? wholeTrial.to,
+  }));
 }
 
 /** Whether `time` is in the span. What lasts until the trial ends still holds then. @param {Span} span @param {number} time */
@@ -98,7 +113,10 @@ function overlaps(span, other) {
 function eventsWithin(events, span) {
   if (!span) return events;
   const first = partitionPoint(events, (event) => eventTimes[event] < span.from);
-  return events.slice(first, partitionPoint(events, (event) => eventTimes[event] <= span.to));
+  return events.slice(
+    first,
+    partitionPoint(events, (event) => eventTimes[event] <= span.to),
+  );
 }
 
 /** @param {NodeIndex | null} node */

@@ -45,14 +45,19 @@ function axisTicks(zoom, width, kind = "tick") {
   const step = roundUp(((zoom.to - zoom.from) * 80) / Math.max(width, 160));
   const digits = Math.max(0, -Math.floor(Math.log10(step)));
   const first = Math.ceil(zoom.from / step);
-  return Array.from({ length: Math.floor(zoom.to / step) - first + 1 }, (_, index) => (first + index) * step)
-    .map((time) => rule(kind, time, zoom, shareOf(time, zoom) < 1 - 50 / width && formatTime(time, digits)));
+  return Array.from({ length: Math.floor(zoom.to / step) - first + 1 }, (_, index) => (first + index) * step).map(
+    (time) => rule(kind, time, zoom, shareOf(time, zoom) < 1 - 50 / width && formatTime(time, digits)),
+  );
 }
 
 /** The witness, the selection and the cursor. @param {Span} zoom */
 function markers(zoom) {
   const finding = report.findings.at(state.finding);
-  return [band("selection", state.span, zoom), finding && rule(`witness ${finding.ruling}`, finding.time, zoom), rule("cursor", state.cursor, zoom)];
+  return [
+    band("selection", state.span, zoom),
+    finding && rule(`witness ${finding.ruling}`, finding.time, zoom),
+    rule("cursor", state.cursor, zoom),
+  ];
 }
 
 /**
@@ -65,7 +70,8 @@ function addGestures(surface, area) {
   let press = null;
   surface.addEventListener("pointerdown", (event) => {
     const { target, clientX } = event;
-    if (event.button !== 0 || !(target instanceof Element) || !target.closest(".area") || target.closest("button")) return;
+    if (event.button !== 0 || !(target instanceof Element) || !target.closest(".area") || target.closest("button"))
+      return;
     press = { x: clientX, time: timeAt(event, area, state.zoom), event: markedEvents.get(target), hasMoved: false };
     surface.setPointerCapture(event.pointerId);
   });
@@ -81,12 +87,18 @@ function addGestures(surface, area) {
     else selectEvent(press.event);
   });
   surface.addEventListener("lostpointercapture", () => (press = null));
-  surface.addEventListener("wheel", (event) => {
-    if (event.ctrlKey || event.metaKey) zoomBy(Math.exp(clamp(event.deltaY, -40, 40) / 100), timeAt(event, area, state.zoom));
-    else if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) panBy((event.deltaX || event.deltaY) / area.clientWidth);
-    else return;
-    event.preventDefault();
-  }, { passive: false });
+  surface.addEventListener(
+    "wheel",
+    (event) => {
+      if (event.ctrlKey || event.metaKey)
+        zoomBy(Math.exp(clamp(event.deltaY, -40, 40) / 100), timeAt(event, area, state.zoom));
+      else if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY))
+        panBy((event.deltaX || event.deltaY) / area.clientWidth);
+      else return;
+      event.preventDefault();
+    },
+    { passive: false },
+  );
 }
 
 /** @param {(keyof State)[]} keys What the tracks depend on. @param {() => Track[]} makeTracks */
@@ -103,7 +115,12 @@ function plot(keys, makeTracks) {
   };
   watch(keys, () => {
     tracks = makeTracks().map((track) => ({ track, area: html("div", { class: "area" }) }));
-    fill(rows, tracks.map(({ track, area }) => html("div", { class: `track ${track.kind}` }, html("div", { class: "label" }, track.label), area)));
+    fill(
+      rows,
+      tracks.map(({ track, area }) =>
+        html("div", { class: `track ${track.kind}` }, html("div", { class: "label" }, track.label), area),
+      ),
+    );
     draw();
   });
   watch(["zoom"], draw);
@@ -130,7 +147,12 @@ function lineChart(lines, height, zoom) {
     return svg("path", { class: tone, d: steps.join("") });
   });
   const shading = report.faults.map((fault) => band("shade", fault, zoom));
-  return html("div", { class: "lines" }, shading, svg("svg", { viewBox: "0 -3 1000 106", preserveAspectRatio: "none" }, paths));
+  return html(
+    "div",
+    { class: "lines" },
+    shading,
+    svg("svg", { viewBox: "0 -3 1000 106", preserveAspectRatio: "none" }, paths),
+  );
 }
 
 /** The class of one of the colours that tell subjects apart. @param {number} index */

@@ -26,9 +26,31 @@ function figureShape({ kind, node, to, label }, names) {
 function sequenceDiagram(finding) {
   const names = participants(finding.witness.flatMap((line) => line.figure ?? []));
   const rows = finding.witness.map(({ time, event, text, figure }) =>
-    html("li", { class: `step-${figure?.kind}`, "data-event": event ?? undefined }, time === null ? html("span") : timeLink(time, event),
+    html(
+      "li",
+      { class: `step-${figure?.kind}`, "data-event": event ?? undefined },
+      time === null ? html("span") : timeLink(time, event),
       html("span", { class: "figure", "aria-hidden": "true" }, figure && figureShape(figure, names)),
-      html(figure?.kind === "output" ? "code" : "span", {}, text)));
-  const heading = html("div", { class: "participants" }, html("div", {}, names.map((name) => html("strong", {}, name))));
-  return html("div", { class: "scrolls" }, html("div", { class: "sequence", style: `--columns:${names.length}` }, heading, html("ol", { "aria-label": "Witness" }, rows)));
+      html(figure?.kind === "output" ? "code" : "span", {}, text),
+    ),
+  );
+  const heading = html(
+    "div",
+    { class: "participants" },
+    html(
+      "div",
+      {},
+      names.map((name) => html("strong", {}, name)),
+    ),
+  );
+  return html(
+    "div",
+    { class: "scrolls" },
+    html(
+      "div",
+      { class: "sequence", style: `--columns:${names.length}` },
+      heading,
+      html("ol", { "aria-label": "Witness" }, rows),
+    ),
+  );
 }

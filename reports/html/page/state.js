@@ -26,7 +26,10 @@
 const SHORTEST_ZOOM = 1e-4;
 
 /** The moment of the first measure that was not kept. */
-const missedAt = report.measures.filter(({ is_met }) => is_met === false).flatMap(({ miss, at }) => miss?.at ?? at ?? []).at(0);
+const missedAt = report.measures
+  .filter(({ is_met }) => is_met === false)
+  .flatMap(({ miss, at }) => miss?.at ?? at ?? [])
+  .at(0);
 
 /** The state at a finding's witness. @param {number} index */
 function atFinding(index) {
@@ -39,9 +42,23 @@ function defaultState(finding) {
   const filters = { span: null, search: "", kinds: [], node: null };
   const traffic = trace.messages.witness.length === 0;
   // A trial that missed a measure may also have findings, which are allowed.
-  const miss = report.verdict === "missed" && finding === 0 && missedAt !== undefined && { cursor: missedAt, event: null };
+  const miss = report.verdict === "missed" &&
+    finding === 0 &&
+    missedAt !== undefined && { cursor: missedAt, event: null };
   const player = { open: [], picked: [], playing: false, speed: 1, skips: true };
-  return { ...atFinding(finding), ...miss, ...filters, ...player, zoom: wholeTrial, rows: 8, hide: [], show: [], traffic, theme: "", view: "" };
+  return {
+    ...atFinding(finding),
+    ...miss,
+    ...filters,
+    ...player,
+    zoom: wholeTrial,
+    rows: 8,
+    hide: [],
+    show: [],
+    traffic,
+    theme: "",
+    view: "",
+  };
 }
 
 /** Reads a fragment. What is malformed or out of range keeps its default. @param {string} fragment @returns {State} */
@@ -53,8 +70,13 @@ function parseState(fragment) {
     return /^\d+$/.test(text) && Number(text) < count ? Number(text) : null;
   };
   /** @param {string} key */
-  const times = (key) => fields.getAll(key).flatMap((text) => text.split(",")).map(parseFloat)
-    .filter(Number.isFinite).map((time) => clamp(time, 0, wholeTrial.to));
+  const times = (key) =>
+    fields
+      .getAll(key)
+      .flatMap((text) => text.split(","))
+      .map(parseFloat)
+      .filter(Number.isFinite)
+      .map((time) => clamp(time, 0, wholeTrial.to));
   /** @param {string} key */
   const span = (key) => {
     const [from, to] = times(key);
@@ -92,8 +114,10 @@ function formatState() {
   for (const key of /** @type {(keyof State)[]} */ (Object.keys(state))) {
     const value = state[key];
     // An event implies the cursor, and a cursor implies that no event is selected.
-    const isImplied = key === "cursor" ? state.event !== null || (defaults.event === null && value === defaults.cursor)
-      : JSON.stringify(value) === JSON.stringify(defaults[key]);
+    const isImplied =
+      key === "cursor"
+        ? state.event !== null || (defaults.event === null && value === defaults.cursor)
+        : JSON.stringify(value) === JSON.stringify(defaults[key]);
     if (isImplied || value === null || key === "playing" || key === "picked") continue;
     if (Array.isArray(value)) value.forEach((item) => fields.append(key, item));
     else fields.set(key, typeof value === "object" ? `${value.from},${value.to}` : String(value));
@@ -123,10 +147,13 @@ function update(changes) {
   // Browsers limit how often a page may replace its URL.
   if (state.playing && fragmentTimer) return;
   clearTimeout(fragmentTimer);
-  fragmentTimer = setTimeout(() => {
-    fragmentTimer = 0;
-    history.replaceState(null, "", formatState());
-  }, state.playing ? 500 : 100);
+  fragmentTimer = setTimeout(
+    () => {
+      fragmentTimer = 0;
+      history.replaceState(null, "", formatState());
+    },
+    state.playing ? 500 : 100,
+  );
 }
 
 /** Moves a span into the trial, and keeps its length if that is allowed. @param {Span} span @returns {Span} */
@@ -180,7 +207,9 @@ function selectSpan(one, other) {
 
 /** How many of `events` are at or before the cursor. @param {EventIndex[]} events In order. */
 function countToCursor(events) {
-  return partitionPoint(events, (event) => (state.event === null ? eventTimes[event] <= state.cursor : event <= state.event));
+  return partitionPoint(events, (event) =>
+    state.event === null ? eventTimes[event] <= state.cursor : event <= state.event,
+  );
 }
 
 /** @param {string[]} list @param {string} item */

@@ -20,18 +20,26 @@ function linesOf({ time, frame, cuts, peers }) {
   const lineOf = (from, to) => {
     const [start, end] = [anchorOf(from), anchorOf(to)];
     if (!start || !end || start === end) return undefined;
-    const key = [start, end].map((anchor) => anchor.getAttribute("data-node") ?? anchor.getAttribute("data-team")).join("\n");
+    const key = [start, end]
+      .map((anchor) => anchor.getAttribute("data-node") ?? anchor.getAttribute("data-team"))
+      .join("\n");
     const kind = !isServer(from) ? "produced" : isServer(to) ? "copied" : "fetched";
-    return lines.get(key) ?? lines.set(key, { from, to, kind, records: 0, rate: 0, isCut: false, ends: [start, end] }).get(key);
+    return (
+      lines.get(key) ??
+      lines.set(key, { from, to, kind, records: 0, rate: 0, isCut: false, ends: [start, end] }).get(key)
+    );
   };
   const isCut = new Set(cuts.map((link) => link.join("\n")));
-  const showsCopies = (/** @type {string} */ name) => brokers.length <= FEW.brokers || state.open.includes(name) || state.picked.includes(name);
+  const showsCopies = (/** @type {string} */ name) =>
+    brokers.length <= FEW.brokers || state.open.includes(name) || state.picked.includes(name);
   for (const { kind, from, to, records, rate } of flows) {
-    const line = !isCut.has(`${from}\n${to}`) && (kind !== "copied" || showsCopies(from) || showsCopies(to)) && lineOf(from, to);
+    const line =
+      !isCut.has(`${from}\n${to}`) && (kind !== "copied" || showsCopies(from) || showsCopies(to)) && lineOf(from, to);
     if (line) Object.assign(line, { records: line.records + records, rate: line.rate + rate });
   }
   // A link that is cut in both directions is drawn once. Only badges tell of cuts whose lines would hide the cards.
-  const hasLines = (/** @type {string} */ name) => (peers.get(name)?.length ?? 0) <= FEW.cuts && !anchors.get(name)?.closest(".quorum");
+  const hasLines = (/** @type {string} */ name) =>
+    (peers.get(name)?.length ?? 0) <= FEW.cuts && !anchors.get(name)?.closest(".quorum");
   for (const [from, to] of cuts.filter((link) => link.every(hasLines))) {
     const line = !(isCut.has(`${to}\n${from}`) && to < from) && lineOf(from, to);
     if (line && line.records === 0) line.isCut = true;
@@ -51,7 +59,9 @@ function curve(start, end, kind, stage) {
   const isRightward = start.left < end.left;
   // Within a column, lines bulge out: producers' to the left, and the others' to the right.
   const side = kind === "produced" ? "left" : "right";
-  const [x1, x2] = (isBeside ? [isRightward ? start.right : start.left, isRightward ? end.left : end.right] : [start[side], end[side]]).map((x) => x - stage.left);
+  const [x1, x2] = (
+    isBeside ? [isRightward ? start.right : start.left, isRightward ? end.left : end.right] : [start[side], end[side]]
+  ).map((x) => x - stage.left);
   const direction = Math.sign(end.top - start.top);
   /** @param {DOMRect} box @param {number} shift */
   const height = (box, shift) => box.top + box.height / 2 + (shift * Math.min(box.height, 60)) / 3 - stage.top;
@@ -60,7 +70,10 @@ function curve(start, end, kind, stage) {
   const room = side === "left" ? Math.min(x1, x2) : stage.width - Math.max(x1, x2);
   const bulge = (side === "left" ? -1 : 1) * Math.min(1.25 * room, 16 + Math.abs(y2 - y1) / 6, 56);
   const [c1, c2] = isBeside ? [(x1 + x2) / 2, (x1 + x2) / 2] : [x1 + bulge, x2 + bulge];
-  return { d: `M${x1} ${y1}C${c1} ${y1} ${c2} ${y2} ${x2} ${y2}`, middle: [(x1 + x2 + 3 * (c1 + c2)) / 8, (y1 + y2) / 2] };
+  return {
+    d: `M${x1} ${y1}C${c1} ${y1} ${c2} ${y2} ${x2} ${y2}`,
+    middle: [(x1 + x2 + 3 * (c1 + c2)) / 8, (y1 + y2) / 2],
+  };
 }
 
 /** The layer over the cards. Its lines stay in the document, so that their dots move smoothly. @param {HTMLElement} stage */
@@ -73,7 +86,8 @@ function linkLayer(stage) {
     const paths = ["reach", "wire", "dots"].map((kind) => svg("path", { class: kind, pathLength: 120 }));
     const cross = svg("text", {}, "✕");
     const wire = { group: element.appendChild(svg("g", {}, paths, cross)), paths, cross, line };
-    if (report.is_playable) wire.group.addEventListener("click", () => update({ picked: [wire.line.from, wire.line.to] }));
+    if (report.is_playable)
+      wire.group.addEventListener("click", () => update({ picked: [wire.line.from, wire.line.to] }));
     withTip(wire.group, () => {
       const { rate, isCut } = wire.line;
       return [`${wire.group.dataset.link?.replace("\n", " → ")}: ${isCut ? "cut" : `${formatNumber(rate)} records/s`}`];

@@ -8,11 +8,24 @@ const RECENT = 2.5;
 const LARGE_LAG = 300;
 
 /** When the first records flowed. What the cluster does before is its start-up. */
-const loadStart = film.frames[Math.max(0, recorded.reduce((first, value) => (value.what === "produced" ? Math.min(first, value.first) : first), Infinity) - 1)]
-  ?? report.start_up;
+const loadStart =
+  film.frames[
+    Math.max(
+      0,
+      recorded.reduce((first, value) => (value.what === "produced" ? Math.min(first, value.first) : first), Infinity) -
+        1,
+    )
+  ] ?? report.start_up;
 
-const keyMoments = [...faultMoments(), ...leaderMoments(), ...markMoments(), ...groupMoments(), ...clientMoments(), ...anomalyMoments(), ...findingMoments()]
-  .sort((one, other) => one.time - other.time);
+const keyMoments = [
+  ...faultMoments(),
+  ...leaderMoments(),
+  ...markMoments(),
+  ...groupMoments(),
+  ...clientMoments(),
+  ...anomalyMoments(),
+  ...findingMoments(),
+].sort((one, other) => one.time - other.time);
 
 /** Only a server's name gets a capital, since users chose the others. @param {string} text */
 function sentence(text) {
@@ -46,82 +59,127 @@ function bursts(changes) {
 /** @returns {KeyMoment[]} */
 function faultMoments() {
   const outages = trace.outages.filter(({ node }) => programOf(node) === nodeName(node));
-  const ended = outages.filter(({ to }) => to < report.duration).map((outage) => ({ ...outage, time: outage.to })).sort((one, other) => one.time - other.time);
+  const ended = outages
+    .filter(({ to }) => to < report.duration)
+    .map((outage) => ({ ...outage, time: outage.to }))
+    .sort((one, other) => one.time - other.time);
   const others = report.faults.filter((fault) => !outages.some(({ from }) => Math.abs(from - fault.from) < 1e-5));
   /** @param {{ node: NodeIndex }[]} burst */
   const names = (burst) => someOf(burst.map(({ node }) => nodeName(node)));
   return [
-    ...[...groupBy(outages, ({ from, cause }) => `${from} ${cause}`).values()].map((same) =>
-      ({ time: same[0].from, text: same.length > 1 ? `Each of ${names(same)} ${same[0].cause}` : `${names(same)} ${same[0].cause}`, weight: 4 })),
-    ...bursts(ended.filter(({ node, time }) => !outageAt(node, time))).map(({ time, burst }) =>
-      ({ time, text: `${names(burst)} ${burst.length > 1 ? "run" : "runs"} again`, weight: 2 })),
+    ...[...groupBy(outages, ({ from, cause }) => `${from} ${cause}`).values()].map((same) => ({
+      time: same[0].from,
+      text: same.length > 1 ? `Each of ${names(same)} ${same[0].cause}` : `${names(same)} ${same[0].cause}`,
+      weight: 4,
+    })),
+    ...bursts(ended.filter(({ node, time }) => !outageAt(node, time))).map(({ time, burst }) => ({
+      time,
+      text: `${names(burst)} ${burst.length > 1 ? "run" : "runs"} again`,
+      weight: 2,
+    })),
     // A fault's band is rounded, and its events are not.
     ...others.map(({ from, text }) => ({ time: from + 1e-6, text: `A fault begins: ${text}`, weight: 4 })),
-    ...others.filter(({ from, to }) => from < to && to < (report.healed_at ?? report.duration))
+    ...others
+      .filter(({ from, to }) => from < to && to < (report.healed_at ?? report.duration))
       .map(({ to, text }) => ({ time: to + 1e-6, text: `The fault “${text}” ends`, weight: 2 })),
   ];
 }
 
 /** @returns {KeyMoment[]} */
 function leaderMoments() {
-  const changes = shownPartitions.flatMap((partition) => {
-    const states = partitionStates.get(partition) ?? [];
-    return states.slice(1).map((after, index) => ({ time: after.time, name: trace.partitions[partition], before: states[index], after }));
-  }).filter(({ time }) => time > loadStart).sort((one, other) => one.time - other.time);
+  const changes = shownPartitions
+    .flatMap((partition) => {
+      const states = partitionStates.get(partition) ?? [];
+      return states
+        .slice(1)
+        .map((after, index) => ({ time: after.time, name: trace.partitions[partition], before: states[index], after }));
+    })
+    .filter(({ time }) => time > loadStart)
+    .sort((one, other) => one.time - other.time);
   return bursts(changes).flatMap(({ time, burst }) => {
     /** @param {typeof burst} some */
     const partitions = (some) => someOf(some.map(({ name }) => name));
     const moved = burst.filter(({ before, after }) => before.leader !== after.leader);
     const offline = moved.filter(({ after }) => after.leader === null);
     const leaders = new Set(moved.map(({ after }) => nodeName(after.leader)));
-    const left = burst.flatMap(({ before, after }) => before.isr.filter((node) => !after.isr.includes(node) && after.replicas.includes(node)));
+    const left = burst.flatMap(({ before, after }) =>
+      before.isr.filter((node) => !after.isr.includes(node) && after.replicas.includes(node)),
+    );
     const joined = burst.flatMap(({ before, after }) => after.isr.filter((node) => !before.isr.includes(node)));
     const added = burst.filter(({ before, after }) => after.replicas.some((node) => !before.replicas.includes(node)));
     if (offline.length > 0) return { time, text: `No leader is left for ${partitions(offline)}`, weight: 5 };
     if (leaders.size === 1) return { time, text: `${someOf([...leaders])} leads ${partitions(moved)} now`, weight: 4 };
     if (leaders.size > 1) return { time, text: `${partitions(moved)} have new leaders`, weight: 4 };
     if (added.length > 0) return { time, text: `New replicas begin to copy ${partitions(added)}`, weight: 3 };
-    if (left.length > 0) return { time, text: `The ISR of ${partitions(burst)} drops ${someOf(left.map(nodeName))}`, weight: 3 };
-    if (joined.length > 0) return { time, text: `The ISR of ${partitions(burst)} gains ${someOf(joined.map(nodeName))}`, weight: 3 };
+    if (left.length > 0)
+      return { time, text: `The ISR of ${partitions(burst)} drops ${someOf(left.map(nodeName))}`, weight: 3 };
+    if (joined.length > 0)
+      return { time, text: `The ISR of ${partitions(burst)} gains ${someOf(joined.map(nodeName))}`, weight: 3 };
     return [];
   });
 }
 
 /** @returns {KeyMoment[]} */
 function markMoments() {
-  return [...groupBy(film.marks, (mark) => mark.kind)].flatMap(([kind, marks]) => bursts(marks).map(({ time, burst }) => {
-    const partitions = someOf(burst.map((mark) => trace.partitions[mark.partition]));
-    const nodes = someOf(burst.flatMap((mark) => (mark.node === null ? [] : nodeName(mark.node))));
-    const count = recordsOf(burst);
-    const hasOneLeader = new Set(burst.map((mark) => mark.node)).size === 1 && nodes;
-    const acknowledged = formatCount(count, "acknowledged record");
-    switch (kind) {
-      case "lost":
-        return { time, weight: 6, text: hasOneLeader ? `${nodes} leads ${partitions} now, and lacks ${acknowledged}` : `${partitions}: ${acknowledged} lost` };
-      case "truncated":
-        return { time, weight: 5, text: `${nodes} truncated ${formatCount(count, "record")} of ${partitions}` };
-      case "vanished":
-        return { time, weight: 5, text: `${formatCount(count, "record")} of ${partitions} vanished from the disk of ${nodes}` };
-      default:
-        return { time, weight: 5, text: `The topic ${someOf(burst.map((mark) => topicOf(mark.partition)))} is deleted` };
-    }
-  }));
+  return [...groupBy(film.marks, (mark) => mark.kind)].flatMap(([kind, marks]) =>
+    bursts(marks).map(({ time, burst }) => {
+      const partitions = someOf(burst.map((mark) => trace.partitions[mark.partition]));
+      const nodes = someOf(burst.flatMap((mark) => (mark.node === null ? [] : nodeName(mark.node))));
+      const count = recordsOf(burst);
+      const hasOneLeader = new Set(burst.map((mark) => mark.node)).size === 1 && nodes;
+      const acknowledged = formatCount(count, "acknowledged record");
+      switch (kind) {
+        case "lost":
+          return {
+            time,
+            weight: 6,
+            text: hasOneLeader
+              ? `${nodes} leads ${partitions} now, and lacks ${acknowledged}`
+              : `${partitions}: ${acknowledged} lost`,
+          };
+        case "truncated":
+          return { time, weight: 5, text: `${nodes} truncated ${formatCount(count, "record")} of ${partitions}` };
+        case "vanished":
+          return {
+            time,
+            weight: 5,
+            text: `${formatCount(count, "record")} of ${partitions} vanished from the disk of ${nodes}`,
+          };
+        default:
+          return {
+            time,
+            weight: 5,
+            text: `The topic ${someOf(burst.map((mark) => topicOf(mark.partition)))} is deleted`,
+          };
+      }
+    }),
+  );
 }
 
 /** @returns {KeyMoment[]} */
 function groupMoments() {
   return [...groupStates].flatMap(([group, states]) => {
-    const changes = states.slice(1).map((after, index) => {
-      const before = new Map(states[index].members.map(({ name, partitions }) => [name, partitions]));
-      const gone = [...before.keys()].filter((name) => !after.members.some((member) => member.name === name));
-      const taken = after.members.flatMap(({ name, partitions }) => partitions.filter((one) => !before.get(name)?.includes(one)).map((one) => ({ name, one })));
-      return { time: after.time, gone, taken };
-    }).filter(({ time, gone, taken }) => time > loadStart && time < (report.healed_at ?? Infinity) && gone.length + taken.length > 0);
+    const changes = states
+      .slice(1)
+      .map((after, index) => {
+        const before = new Map(states[index].members.map(({ name, partitions }) => [name, partitions]));
+        const gone = [...before.keys()].filter((name) => !after.members.some((member) => member.name === name));
+        const taken = after.members.flatMap(({ name, partitions }) =>
+          partitions.filter((one) => !before.get(name)?.includes(one)).map((one) => ({ name, one })),
+        );
+        return { time: after.time, gone, taken };
+      })
+      .filter(
+        ({ time, gone, taken }) =>
+          time > loadStart && time < (report.healed_at ?? Infinity) && gone.length + taken.length > 0,
+      );
     return bursts(changes).map(({ time, burst }) => {
       const taken = burst.flatMap((change) => change.taken);
       const partitions = someOf(taken.map(({ one }) => trace.partitions[one]));
-      const text = taken.length > 0 ? `Group ${group} assigns ${partitions} to ${someOf(taken.map(({ name }) => name))}`
-        : `Group ${group} removes ${someOf(burst.flatMap((change) => change.gone))}`;
+      const text =
+        taken.length > 0
+          ? `Group ${group} assigns ${partitions} to ${someOf(taken.map(({ name }) => name))}`
+          : `Group ${group} removes ${someOf(burst.flatMap((change) => change.gone))}`;
       return { time, text, weight: 3 };
     });
   });
@@ -130,56 +188,94 @@ function groupMoments() {
 /** When a count begins to rise, at first and after each pause. @returns {KeyMoment[]} */
 function clientMoments() {
   /** @type {[Quantity, string][]} */
-  const kinds = [["resent", "sends records again that got no ack"], ["failed", "gives up on sends"],
-    ["retried", "fails at a record, and hands it to a retry topic"], ["retried-in-place", "fails at a record, and tries it again"],
-    ["dead-lettered", "gives up on a record, and writes a dead letter"]];
+  const kinds = [
+    ["resent", "sends records again that got no ack"],
+    ["failed", "gives up on sends"],
+    ["retried", "fails at a record, and hands it to a retry topic"],
+    ["retried-in-place", "fails at a record, and tries it again"],
+    ["dead-lettered", "gives up on a record, and writes a dead letter"],
+  ];
   /** @param {number[]} counts In each frame. @param {string} text @param {number} pause */
   const onsets = (counts, text, pause) => {
     const rises = film.frames.filter((_, frame) => counts[frame] > (counts[frame - 1] ?? 0));
-    return rises.filter((time, index) => index === 0 || time - rises[index - 1] > pause).map((time) => ({ time, text, weight: 1 }));
+    return rises
+      .filter((time, index) => index === 0 || time - rises[index - 1] > pause)
+      .map((time) => ({ time, text, weight: 1 }));
   };
-  const ofClients = teams.flatMap(({ name, programs }) => kinds.flatMap(([what, text]) =>
-    onsets(film.frames.map((_, frame) => programs.reduce((sum, program) => sum + countIn(what, program, frame), 0)), `${name} ${text}`, 10)));
+  const ofClients = teams.flatMap(({ name, programs }) =>
+    kinds.flatMap(([what, text]) =>
+      onsets(
+        film.frames.map((_, frame) => programs.reduce((sum, program) => sum + countIn(what, program, frame), 0)),
+        `${name} ${text}`,
+        10,
+      ),
+    ),
+  );
   const starts = recorded.filter(({ what }) => what === "start");
-  const deleted = film.frames.map((_, frame) => starts.reduce((sum, { node, of }) => sum + valueIn("start", node, of, frame), 0));
+  const deleted = film.frames.map((_, frame) =>
+    starts.reduce((sum, { node, of }) => sum + valueIn("start", node, of, frame), 0),
+  );
   return [...ofClients, ...onsets(deleted, "The oldest records are deleted from the logs", 10)];
 }
 
 /** When anomalies begin, at first and after each pause. @returns {KeyMoment[]} */
 function anomalyMoments() {
-  const texts = new Map([["duplicated", "written to the log again"], ["reordered", "written out of order"], ["repeated", "processed again"],
-    ["out_of_order", "processed out of the order of its key"], ["not_sent", "held back by its producer"]]);
+  const texts = new Map([
+    ["duplicated", "written to the log again"],
+    ["reordered", "written out of order"],
+    ["repeated", "processed again"],
+    ["out_of_order", "processed out of the order of its key"],
+    ["not_sent", "held back by its producer"],
+  ]);
   const ofRecords = [...groupBy(report.tallies, (tally) => tally.kind)].flatMap(([kind, tallies]) => {
-    const firsts = tallies.filter(({ at }, index) => texts.has(kind) && (index === 0 || at - tallies[index - 1].at > 10));
+    const firsts = tallies.filter(
+      ({ at }, index) => texts.has(kind) && (index === 0 || at - tallies[index - 1].at > 10),
+    );
     return firsts.map(({ at, records }) => {
-      const text = records === 1 ? `A record was ${texts.get(kind)}` : `${formatNumber(records)} records were ${texts.get(kind)?.replace("its", "their")}`;
+      const text =
+        records === 1
+          ? `A record was ${texts.get(kind)}`
+          : `${formatNumber(records)} records were ${texts.get(kind)?.replace("its", "their")}`;
       return { time: countedAt(at), text, weight: 3.5 };
     });
   });
   const ofShareGroups = [...groupStates.keys()].flatMap((group) => {
     const { step = 0, values = [] } = shareSeries("dead", group) ?? {};
     const first = values.findIndex((records) => records);
-    return first < 0 ? [] : { time: (first + 1) * step, text: `Group ${group} gives up on a record, and a broker writes a dead letter`, weight: 2 };
+    return first < 0
+      ? []
+      : {
+          time: (first + 1) * step,
+          text: `Group ${group} gives up on a record, and a broker writes a dead letter`,
+          weight: 2,
+        };
   });
   return [...ofRecords, ...ofShareGroups];
 }
 
 /** @returns {KeyMoment[]} */
 function findingMoments() {
-  return report.findings.filter(({ ruling }) => ruling === "violation")
+  return report.findings
+    .filter(({ ruling }) => ruling === "violation")
     .map(({ time, check, meaning }) => ({ time, text: `A check fails: ${meaning || check}`, weight: 5.5 }));
 }
 
 /** A few seconds before the fault or the event with which a finding began. @param {{ time: number, witness?: Finding["witness"] }} finding */
 function beforeCause({ time, witness = [] }) {
   const first = Math.min(time, ...witness.map((line) => line.time ?? time));
-  const faults = report.faults.map((fault) => fault.from).filter((from) => from <= time).sort((one, other) => one - other);
+  const faults = report.faults
+    .map((fault) => fault.from)
+    .filter((from) => from <= time)
+    .sort((one, other) => one - other);
   return Math.max(0, (faults.find((from) => from >= first) ?? faults.at(-1) ?? first) - 3);
 }
 
 /** What has just happened, or else what goes on. @param {number} time */
 function narrate(time) {
-  const past = keyMoments.slice(0, partitionPoint(keyMoments, (moment) => moment.time <= time));
+  const past = keyMoments.slice(
+    0,
+    partitionPoint(keyMoments, (moment) => moment.time <= time),
+  );
   const newest = past.at(-1);
   if (!newest || time - newest.time > RECENT) return sentence(standing(time));
   const together = past.filter((moment) => moment.time > newest.time - 0.3);
@@ -200,7 +296,8 @@ function standing(time) {
     const holdsBack = outage ? partitions.filter(({ isr }) => isr.includes(node)) : [];
     const state = `${nodeName(node)} is ${outage?.state === "down" ? "down" : "frozen"}`;
     if (led.length > 0) return `${state}, and the controller has not yet chosen another leader for ${names(led)}`;
-    if (holdsBack.length > 0) return `${state} but still in the ISR of ${names(holdsBack)}, so the high watermark waits`;
+    if (holdsBack.length > 0)
+      return `${state} but still in the ISR of ${names(holdsBack)}, so the high watermark waits`;
   }
   for (const team of teams) {
     for (const program of team.programs.filter((name) => programOutageAt(name, time))) {
@@ -208,7 +305,12 @@ function standing(time) {
       if (held.length > 0) return `${program} does not run, but its group still assigns it ${someOf(held)}`;
     }
   }
-  const fault = report.faults.filter((one) => holdsAt(one, time) && one.from < one.to && !trace.outages.some(({ from }) => Math.abs(from - one.from) < 1e-5)).at(-1);
+  const fault = report.faults
+    .filter(
+      (one) =>
+        holdsAt(one, time) && one.from < one.to && !trace.outages.some(({ from }) => Math.abs(from - one.from) < 1e-5),
+    )
+    .at(-1);
   return fault ? `A fault goes on: ${fault.text}` : (lagTrend(time) ?? traffic(time));
 }
 
@@ -216,16 +318,28 @@ function standing(time) {
 function lagTrend(time) {
   // A reader that keeps up still lags by the records that are on their way to it.
   const inFlight = rateOf("produced", time) / 4;
-  const trends = [...readerLags.keys()].map((reader) => {
-    const [now, middle, before] = [0, 3, 6].map((ago) => [...lagsAt(reader, time - ago).values()].reduce((one, other) => one + other, 0));
-    const worst = [...lagsAt(reader, time)].reduce((one, other) => (other[1] > one[1] ? other : one));
-    const isSteady = Math.sign(now - middle) === Math.sign(middle - before) && Math.min(Math.abs(now - middle), Math.abs(middle - before)) >= 10 && time > report.start_up + 3;
-    return { reader, now, worst, change: isSteady && Math.max(now, before) > inFlight ? now - before : 0 };
-  }).sort((one, other) => Math.abs(other.change) - Math.abs(one.change));
-  const trend = trends.find(({ change }) => change !== 0) ?? trends.sort((one, other) => other.now - one.now).find(({ now }) => now >= LARGE_LAG);
+  const trends = [...readerLags.keys()]
+    .map((reader) => {
+      const [now, middle, before] = [0, 3, 6].map((ago) =>
+        [...lagsAt(reader, time - ago).values()].reduce((one, other) => one + other, 0),
+      );
+      const worst = [...lagsAt(reader, time)].reduce((one, other) => (other[1] > one[1] ? other : one));
+      const isSteady =
+        Math.sign(now - middle) === Math.sign(middle - before) &&
+        Math.min(Math.abs(now - middle), Math.abs(middle - before)) >= 10 &&
+        time > report.start_up + 3;
+      return { reader, now, worst, change: isSteady && Math.max(now, before) > inFlight ? now - before : 0 };
+    })
+    .sort((one, other) => Math.abs(other.change) - Math.abs(one.change));
+  const trend =
+    trends.find(({ change }) => change !== 0) ??
+    trends.sort((one, other) => other.now - one.now).find(({ now }) => now >= LARGE_LAG);
   if (!trend) return undefined;
   const { reader, now, worst, change } = trend;
-  const where = worst[1] > now * 0.6 && (readerLags.get(reader)?.length ?? 0) > 1 ? `, ${worst[1] === now ? "all" : formatNumber(worst[1])} of them in ${worst[0]}` : "";
+  const where =
+    worst[1] > now * 0.6 && (readerLags.get(reader)?.length ?? 0) > 1
+      ? `, ${worst[1] === now ? "all" : formatNumber(worst[1])} of them in ${worst[0]}`
+      : "";
   if (change === 0) return `${reader} is ${formatCount(now, "record")} behind${where}`;
   return `${change > 0 ? `${reader} falls behind: its lag grows` : `The lag of ${reader} shrinks`} to ${formatCount(now, "record")}${where}`;
 }

@@ -44,14 +44,20 @@ function advanced(time, seconds) {
 
 /** @param {boolean} isForward */
 function stepThroughMoments(isForward) {
-  const index = isForward ? partitionPoint(keyMoments, ({ time }) => time <= state.cursor) : partitionPoint(keyMoments, ({ time }) => time < state.cursor) - 1;
+  const index = isForward
+    ? partitionPoint(keyMoments, ({ time }) => time <= state.cursor)
+    : partitionPoint(keyMoments, ({ time }) => time < state.cursor) - 1;
   update({ playing: false });
   moveCursor(keyMoments[index]?.time ?? (isForward ? wholeTrial.to : loadStart));
 }
 
 function playerTools() {
   const toggle = button("", togglePlaying, { class: "primary", title: "Key p" });
-  const speed = html("select", { "aria-label": "Speed" }, [0.1, 0.5, 1, 4, 10].map((factor) => html("option", { value: factor }, `${factor}×`)));
+  const speed = html(
+    "select",
+    { "aria-label": "Speed" },
+    [0.1, 0.5, 1, 4, 10].map((factor) => html("option", { value: factor }, `${factor}×`)),
+  );
   speed.addEventListener("change", () => update({ speed: Number(speed.value) }));
   const skip = button("Skip quiet stretches", () => update({ skips: !state.skips }));
   watch(["playing", "speed", "skips"], () => {
@@ -65,9 +71,21 @@ function playerTools() {
       if (state.cursor >= wholeTrial.to) update({ playing: false });
     }, PLAY_TICK);
   });
-  return html("div", { class: "tools" }, toggle,
-    button("‹", () => stepThroughMoments(false), { "aria-label": "Previous important event", title: "Previous important event (M)" }),
-    button("›", () => stepThroughMoments(true), { "aria-label": "Next important event", title: "Next important event (m)" }), speed, skip);
+  return html(
+    "div",
+    { class: "tools" },
+    toggle,
+    button("‹", () => stepThroughMoments(false), {
+      "aria-label": "Previous important event",
+      title: "Previous important event (M)",
+    }),
+    button("›", () => stepThroughMoments(true), {
+      "aria-label": "Next important event",
+      title: "Next important event (m)",
+    }),
+    speed,
+    skip,
+  );
 }
 
 /** The whole trial, with its faults and key moments. */
@@ -76,6 +94,18 @@ function scrubber() {
   input.addEventListener("input", () => moveCursor(Number(Number(input.value).toFixed(3))));
   watch(["cursor"], () => (input.value = String(state.cursor)));
   const slots = groupBy(keyMoments, ({ time }) => Math.floor(shareOf(time, wholeTrial) / RESOLUTION));
-  const ticks = [...slots.values()].map((slot) => rule(slot.some(({ weight }) => weight > 5) ? "notch grave" : "notch", slot[0].time, wholeTrial));
-  return html("div", { class: "scrubber" }, html("div", {}, report.faults.map((fault) => band("shade", fault, wholeTrial)), ticks), input);
+  const ticks = [...slots.values()].map((slot) =>
+    rule(slot.some(({ weight }) => weight > 5) ? "notch grave" : "notch", slot[0].time, wholeTrial),
+  );
+  return html(
+    "div",
+    { class: "scrubber" },
+    html(
+      "div",
+      {},
+      report.faults.map((fault) => band("shade", fault, wholeTrial)),
+      ticks,
+    ),
+    input,
+  );
 }

@@ -16,31 +16,40 @@ const brokers = [...trace.nodes.keys()].filter((node) => trace.nodes[node].role 
 const controllers = [...trace.nodes.keys()].filter((node) => trace.nodes[node].role === "controller");
 const nodesByName = new Map(trace.nodes.map(({ name }, node) => [name, node]));
 /** The partitions that clients write to, in the order of their names. */
-const shownPartitions = [...partitionStates.keys()].filter((partition) => !trace.partitions[partition]?.startsWith("__"))
+const shownPartitions = [...partitionStates.keys()]
+  .filter((partition) => !trace.partitions[partition]?.startsWith("__"))
   .sort((one, other) => one - other);
 const partitionMarks = groupBy(film.marks, (mark) => mark.partition);
 const readerLags = groupBy(report.lags, (lag) => lag.reader);
 
 /** Each recorded number in every frame. A recreated topic has several for one key, of which only one is not 0. */
-const filmValues = new Map([...groupBy(recorded, ({ what, node, of }) => `${what} ${node} ${of}`)].map(([key, parts]) => {
-  const values = film.frames.map(() => 0);
-  for (const { first, changes } of parts) {
-    let value = 0;
-    for (let frame = first; frame < values.length; frame++) values[frame] += value += changes[frame - first] ?? 0;
-  }
-  return [key, values];
-}));
+const filmValues = new Map(
+  [...groupBy(recorded, ({ what, node, of }) => `${what} ${node} ${of}`)].map(([key, parts]) => {
+    const values = film.frames.map(() => 0);
+    for (const { first, changes } of parts) {
+      let value = 0;
+      for (let frame = first; frame < values.length; frame++) values[frame] += value += changes[frame - first] ?? 0;
+    }
+    return [key, values];
+  }),
+);
 
 /** The longest log that each topic ever has, which is the scale of its bars. @type {Map<string, number>} */
 const longestLogs = new Map();
 for (const { what, node, of } of recorded) {
   if (what !== "end" || of === null) continue;
   const ends = filmValues.get(`end ${node} ${of}`) ?? [];
-  longestLogs.set(topicOf(of), ends.reduce((one, other) => Math.max(one, other), longestLogs.get(topicOf(of)) ?? 1));
+  longestLogs.set(
+    topicOf(of),
+    ends.reduce((one, other) => Math.max(one, other), longestLogs.get(topicOf(of)) ?? 1),
+  );
 }
 
 /** The nodes of each program. A worker's producer is one of its own. */
-const programNodes = groupBy([...trace.nodes.keys()].filter((node) => trace.nodes[node].role === "client"), programOf);
+const programNodes = groupBy(
+  [...trace.nodes.keys()].filter((node) => trace.nodes[node].role === "client"),
+  programOf,
+);
 const teams = findTeams();
 
 /** @param {PartitionIndex} partition */
@@ -64,10 +73,15 @@ function findTeams() {
   const active = new Set(recorded.flatMap(({ what, node, of }) => (what === "fetched" ? of : node)));
   const readers = new Set([...film.consumers, ...recorded.flatMap(({ what, of }) => (what === "fetched" ? of : []))]);
   // Trial's own probes and administrators have no number.
-  const programs = [...programNodes.keys()].filter((name) => name.includes("/") || (name === "external" && active.has(nodesByName.get(name) ?? null)));
+  const programs = [...programNodes.keys()].filter(
+    (name) => name.includes("/") || (name === "external" && active.has(nodesByName.get(name) ?? null)),
+  );
   return [...groupBy(programs, (name) => name.replace(/\/\d+$/, ""))].map(([name, programs]) => {
     const groups = [...new Set(programs.flatMap((program) => [...(groupsOf.get(program) ?? [])]))];
-    const reads = groups.length > 0 || readerLags.has(name) || programs.some((program) => readers.has(nodesByName.get(program) ?? null));
+    const reads =
+      groups.length > 0 ||
+      readerLags.has(name) ||
+      programs.some((program) => readers.has(nodesByName.get(program) ?? null));
     return { name, reads, groups, programs };
   });
 }
@@ -84,7 +98,9 @@ function valueIn(what, node, of, frame) {
 
 /** @param {NodeIndex} node @param {PartitionIndex} partition @param {number} frame @returns {ReplicaOffsets} */
 function offsetsIn(node, partition, frame) {
-  const [start, end, highWatermark] = /** @type {const} */ (["start", "end", "high-watermark"]).map((what) => valueIn(what, node, partition, frame));
+  const [start, end, highWatermark] = /** @type {const} */ (["start", "end", "high-watermark"]).map((what) =>
+    valueIn(what, node, partition, frame),
+  );
   return { start, end, highWatermark };
 }
 
@@ -108,7 +124,9 @@ function flowsIn(frame) {
   return recorded.flatMap(({ what, node, of }) => {
     if (of === null || !["produced", "copied", "fetched"].includes(what)) return [];
     const records = valueIn(what, node, of, frame) - valueIn(what, node, of, before);
-    return records > 0 ? { kind: what, from: programOf(node), to: programOf(of), records, rate: records / seconds } : [];
+    return records > 0
+      ? { kind: what, from: programOf(node), to: programOf(of), records, rate: records / seconds }
+      : [];
   });
 }
 
@@ -116,7 +134,8 @@ function flowsIn(frame) {
 function partitionsAt(time) {
   return shownPartitions.flatMap((partition) => {
     const current = latest(partitionStates.get(partition), time);
-    const isDeleted = current && marksBy(partition, time).some((mark) => mark.kind === "deleted" && mark.time > current.time);
+    const isDeleted =
+      current && marksBy(partition, time).some((mark) => mark.kind === "deleted" && mark.time > current.time);
     return current && !isDeleted ? current : [];
   });
 }
@@ -124,7 +143,10 @@ function partitionsAt(time) {
 /** @param {PartitionIndex} partition @param {number} time */
 function marksBy(partition, time) {
   const marks = partitionMarks.get(partition) ?? [];
-  return marks.slice(0, partitionPoint(marks, (mark) => mark.time <= time));
+  return marks.slice(
+    0,
+    partitionPoint(marks, (mark) => mark.time <= time),
+  );
 }
 
 /** @param {{ records: number }[]} marks */
@@ -134,7 +156,9 @@ function recordsOf(marks) {
 
 /** A reader's last measured lag in each partition. @param {string} reader @param {number} time */
 function lagsAt(reader, time) {
-  return new Map((readerLags.get(reader) ?? []).map(({ partition, step, values }) => [partition, sampleAt(values, step, time) ?? 0]));
+  return new Map(
+    (readerLags.get(reader) ?? []).map(({ partition, step, values }) => [partition, sampleAt(values, step, time) ?? 0]),
+  );
 }
 
 /** A tally sums up a second, so it counts only once that has passed. @param {number} at */
@@ -167,7 +191,10 @@ function readersOf(team) {
 function assignmentAt(team, program, time) {
   return team.groups.flatMap((group) => {
     const members = latest(groupStates.get(group), time)?.members.filter((member) => member.name === program) ?? [];
-    return [...new Set(members.flatMap((member) => member.partitions))].map((partition) => ({ group, name: trace.partitions[partition] }));
+    return [...new Set(members.flatMap((member) => member.partitions))].map((partition) => ({
+      group,
+      name: trace.partitions[partition],
+    }));
   });
 }
 
@@ -180,7 +207,10 @@ function programOutageAt(program, time) {
 /** The node that leads the metadata quorum in the highest epoch, unless it has crashed. @param {number} time */
 function activeControllerAt(time) {
   const roles = [...quorumStates.values()].flatMap((changes) => latest(changes, time) ?? []);
-  const newest = roles.filter((role) => role.role === "Leader").sort((one, other) => other.epoch - one.epoch).at(0);
+  const newest = roles
+    .filter((role) => role.role === "Leader")
+    .sort((one, other) => other.epoch - one.epoch)
+    .at(0);
   return newest && isRemembered(newest, time) ? newest.node : null;
 }
 
@@ -191,6 +221,11 @@ function cutsAt(time) {
 
 /** For each server and program, the others that it has a cut link with. @param {string[][]} cuts */
 function cutPeers(cuts) {
-  const ends = cuts.flatMap(([from, to]) => [[from, to], [to, from]]);
-  return new Map([...groupBy(ends, ([own]) => own)].map(([name, links]) => [name, [...new Set(links.map(([, peer]) => peer))]]));
+  const ends = cuts.flatMap(([from, to]) => [
+    [from, to],
+    [to, from],
+  ]);
+  return new Map(
+    [...groupBy(ends, ([own]) => own)].map(([name, links]) => [name, [...new Set(links.map(([, peer]) => peer))]]),
+  );
 }

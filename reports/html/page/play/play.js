@@ -12,17 +12,42 @@ const statusLine = html("div", { class: "progress", role: "status" });
 const problem = html("pre", { class: "problem", role: "alert", hidden: "" });
 const textProblem = html("pre", { class: "problem", role: "alert", hidden: "" });
 const editor = html("textarea", { "aria-label": "Scenario", spellcheck: "false", wrap: "off", rows: 18 });
-const editorFold = html("details", { id: "text" }, html("summary", {}, "The scenario's text"), editor, textProblem,
-  html("div", { class: "chips" }, button("Run this text", () => change(null), { title: "Ctrl + Enter" }), button("Save this text", () => save("scenario.toml", editor.value))));
-const [lesson, results, seeds, faults, settings, file] = ["lesson", "results", "seeds", "faults", "settings", "file"].map((id) => html("div", { id }));
+const editorFold = html(
+  "details",
+  { id: "text" },
+  html("summary", {}, "The scenario's text"),
+  editor,
+  textProblem,
+  html(
+    "div",
+    { class: "chips" },
+    button("Run this text", () => change(null), { title: "Ctrl + Enter" }),
+    button("Save this text", () => save("scenario.toml", editor.value)),
+  ),
+);
+const [lesson, results, seeds, faults, settings, file] = [
+  "lesson",
+  "results",
+  "seeds",
+  "faults",
+  "settings",
+  "file",
+].map((id) => html("div", { id }));
 const reports = html("div", { class: "frames" });
 const undoButton = button("Undo", undo);
-const chooser = html("select", { "aria-label": "Scenario of the tour" }, choices.map(({ name }) => html("option", {}, name)));
+const chooser = html(
+  "select",
+  { "aria-label": "Scenario of the tour" },
+  choices.map(({ name }) => html("option", {}, name)),
+);
 
 /** The text outlives a reload, and the page itself outlives the server. */
 function remember() {
   try {
-    sessionStorage.setItem(location.pathname, JSON.stringify({ name: chooser.value, text: editor.value, seed: runs.at(-1)?.seed }));
+    sessionStorage.setItem(
+      location.pathname,
+      JSON.stringify({ name: chooser.value, text: editor.value, seed: runs.at(-1)?.seed }),
+    );
   } catch {
     // A browser may forbid storage, and the editor still has the text.
   }
@@ -55,10 +80,17 @@ async function ask(route, question) {
   problem.hidden = textProblem.hidden = true;
   let answer;
   try {
-    const response = await fetch(route, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(question) });
+    const response = await fetch(route, {
+      method: "POST",
+      headers: { "Content-Type": "application/json" },
+      body: JSON.stringify(question),
+    });
     answer = await response.json();
   } catch {
-    answer = { error: "The server does not answer. Your text is below: save it, and open it with `trial play FILE`.", line: null };
+    answer = {
+      error: "The server does not answer. Your text is below: save it, and open it with `trial play FILE`.",
+      line: null,
+    };
     editorFold.open = true;
   }
   if (number !== asked) return null;
@@ -90,7 +122,10 @@ function showProblem(text, line) {
  * @param {Choice} choice
  * @param {{ change?: object | null, fragment?: string, kept?: number }} options `kept` is how many earlier runs stay.
  */
-async function run({ name, lesson, text, seed }, { change = null, fragment = cursorFragment(), kept = runs.length } = {}) {
+async function run(
+  { name, lesson, text, seed },
+  { change = null, fragment = cursorFragment(), kept = runs.length } = {},
+) {
   const typed = editor.value;
   /** @type {Run | null} */
   const answer = await ask("run", { name, text, seed, change });
@@ -145,24 +180,42 @@ function cursorFragment() {
 function showReport(address, fragment) {
   const frame = html("iframe", { src: `${address}#${fragment}`, title: "Report of the trial", class: "loading" });
   reports.querySelector(".loading")?.remove();
-  frame.addEventListener("load", () => {
-    reports.querySelector("iframe:not(.loading)")?.remove();
-    frame.className = "";
-    statusLine.textContent = "";
-  }, { once: true });
+  frame.addEventListener(
+    "load",
+    () => {
+      reports.querySelector("iframe:not(.loading)")?.remove();
+      frame.className = "";
+      statusLine.textContent = "";
+    },
+    { once: true },
+  );
   reports.append(frame);
 }
 
 /** @param {(typeof runs)[number]} now @param {Run | undefined} before */
 function draw(now, before) {
   undoButton.disabled = runs.length < 2;
-  fill(lesson, now.lesson && html("p", {}, now.lesson), now.notes.map((text) => html("p", { class: "caution" }, text)),
-    now.differences.length > 0 && html("pre", { class: "differences", "aria-label": "What changed in the text" }, now.differences.join("\n")));
+  fill(
+    lesson,
+    now.lesson && html("p", {}, now.lesson),
+    now.notes.map((text) => html("p", { class: "caution" }, text)),
+    now.differences.length > 0 &&
+      html("pre", { class: "differences", "aria-label": "What changed in the text" }, now.differences.join("\n")),
+  );
   fill(results, comparison(now, before));
   if (seeds.dataset.text !== now.text) fill(seeds);
-  fill(faults, now.faults.length > 0 && html("h2", {}, "Faults"), now.faults.map(({ text, at, until }, index) =>
-    html("div", { class: "fault" }, html("span", {}, `${formatNumber(at)} s${until === null ? "" : ` to ${formatNumber(until)} s`}: ${text}`),
-      button("×", () => change({ kind: "remove-fault", index }), { "aria-label": `Remove: ${text}` }))));
+  fill(
+    faults,
+    now.faults.length > 0 && html("h2", {}, "Faults"),
+    now.faults.map(({ text, at, until }, index) =>
+      html(
+        "div",
+        { class: "fault" },
+        html("span", {}, `${formatNumber(at)} s${until === null ? "" : ` to ${formatNumber(until)} s`}: ${text}`),
+        button("×", () => change({ kind: "remove-fault", index }), { "aria-label": `Remove: ${text}` }),
+      ),
+    ),
+  );
   drawSettings(now);
 }
 
@@ -172,13 +225,29 @@ function drawSettings(now) {
   const owners = [...new Set(now.controls.map((control) => control.owner))];
   /** @param {string} owner */
   const fields = (owner) => now.controls.filter((control) => control.owner === owner).map(field);
-  fill(settings, html("h2", {}, "Settings"), note("A changed setting applies from the start of the trial."),
-    owners.filter((owner) => owner !== "forbid").map((owner) => html("fieldset", {}, html("legend", {}, owner), fields(owner))));
-  fill(file, html("h2", {}, "Keep it as a test"), html("fieldset", {}, html("legend", {}, "fail if a record is"), fields("forbid")),
-    html("div", { class: "chips" }, button("Download the scenario", () => download(now), { class: "primary" })),
-    command(now.command), note("It gives the digest ", html("code", { id: "digest" }, now.digest), "."));
+  fill(
+    settings,
+    html("h2", {}, "Settings"),
+    note("A changed setting applies from the start of the trial."),
+    owners
+      .filter((owner) => owner !== "forbid")
+      .map((owner) => html("fieldset", {}, html("legend", {}, owner), fields(owner))),
+  );
+  fill(
+    file,
+    html("h2", {}, "Keep it as a test"),
+    html("fieldset", {}, html("legend", {}, "fail if a record is"), fields("forbid")),
+    html(
+      "div",
+      { class: "chips" },
+      button("Download the scenario", () => download(now), { class: "primary" }),
+    ),
+    command(now.command),
+    note("It gives the digest ", html("code", { id: "digest" }, now.digest), "."),
+  );
   for (const element of document.querySelectorAll("fieldset [aria-label]")) {
-    if (element instanceof HTMLElement && element.getAttribute("aria-label") === focused) element.focus({ preventScroll: true });
+    if (element instanceof HTMLElement && element.getAttribute("aria-label") === focused)
+      element.focus({ preventScroll: true });
   }
 }
 
@@ -197,18 +266,50 @@ function isEdited() {
 function field({ owner, label, value, values }) {
   const attributes = { "aria-label": `${owner}: ${label}` };
   const isSwitch = values.join() === "false,true";
-  const input = isSwitch ? html("input", { type: "checkbox", checked: value === "true" ? "" : undefined, ...attributes })
-    : html("select", attributes, values.map((one) => html("option", { selected: one === value ? "" : undefined }, one)));
+  const input = isSwitch
+    ? html("input", { type: "checkbox", checked: value === "true" ? "" : undefined, ...attributes })
+    : html(
+        "select",
+        attributes,
+        values.map((one) => html("option", { selected: one === value ? "" : undefined }, one)),
+      );
   input.addEventListener("change", () =>
-    change({ kind: "set", owner, label, value: input instanceof HTMLInputElement ? String(input.checked) : input.value }));
+    change({
+      kind: "set",
+      owner,
+      label,
+      value: input instanceof HTMLInputElement ? String(input.checked) : input.value,
+    }),
+  );
   return html("label", {}, html("span", {}, label), input);
 }
 
 function main() {
-  const side = html("aside", {},
-    html("div", { class: "top" }, html("div", { class: "heading" }, html("h1", {}, "What if…"), statusLine), choices.length > 1 ? chooser : note(choices[0].name),
-      html("div", { class: "chips" }, undoButton, button("Another seed", () => showSeed(String(BigInt(currentSeed()) + 1n))), button("Try 20 seeds", trySeeds)), problem),
-    lesson, results, seeds, faults, settings, editorFold, file);
+  const side = html(
+    "aside",
+    {},
+    html(
+      "div",
+      { class: "top" },
+      html("div", { class: "heading" }, html("h1", {}, "What if…"), statusLine),
+      choices.length > 1 ? chooser : note(choices[0].name),
+      html(
+        "div",
+        { class: "chips" },
+        undoButton,
+        button("Another seed", () => showSeed(String(BigInt(currentSeed()) + 1n))),
+        button("Try 20 seeds", trySeeds),
+      ),
+      problem,
+    ),
+    lesson,
+    results,
+    seeds,
+    faults,
+    settings,
+    editorFold,
+    file,
+  );
   document.body.append(side, reports);
   undoButton.disabled = true;
   chooser.addEventListener("change", () => run(choices[chooser.selectedIndex], { fragment: "playing=true" }));
@@ -230,7 +331,10 @@ function main() {
   const text = stored.text ?? first.text;
   chooser.value = first.name;
   editor.value = text;
-  run({ ...first, text, seed: stored.seed ?? first.seed, lesson: text === first.text ? first.lesson : "" }, { fragment: "playing=true" });
+  run(
+    { ...first, text, seed: stored.seed ?? first.seed, lesson: text === first.text ? first.lesson : "" },
+    { fragment: "playing=true" },
+  );
 }
 
 main();
