@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::Anomalies;
 use crate::latency::{Distribution, Span};
-use crate::numbers::{counted, is_zero, rounded};
+use crate::numbers::{counted, is_zero, rounded, time};
 
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -252,13 +252,14 @@ impl Figure {
         self == Figure::Throughput
     }
 
-    /// A value with a short unit: `29.8/s`, `1,204`, `13.5 s`.
+    /// A value with a short unit: `29.8/s`, `1,204`, `13.5 s`, `2.5 h`.
     #[must_use]
     pub fn show(self, value: f64) -> String {
         let number = rounded(value);
         match self {
             Figure::Throughput => format!("{number}/s"),
             Figure::PeakLag => number,
+            Figure::Recovery if value >= 600.0 => time(value * 1e3),
             Figure::Recovery => format!("{number} s"),
         }
     }

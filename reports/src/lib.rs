@@ -20,6 +20,7 @@
 //! | [`latency`] | how long records take: distributions that add up |
 //! | [`numbers`] | numbers as people read them |
 //! | [`openmetrics`] | the series and figures of trials, for Prometheus |
+//! | [`outcome`] | what happened to the records, in a few words |
 //! | `plot` | throughput, lag and groups over time, as SVG and PNG (feature `plots`) |
 //! | [`requirements`] | what the user asked for, as met, missed or not checked |
 //! | [`run`] | a whole run for pages of CI systems: Markdown, annotations, JUnit XML (feature `junit`) |
@@ -46,6 +47,7 @@ pub mod findings;
 pub mod latency;
 pub mod numbers;
 pub mod openmetrics;
+pub mod outcome;
 pub mod permissions;
 #[cfg(feature = "plots")]
 pub mod plot;

@@ -1,0 +1,229 @@
+//! What happened to the records of a trial or a scenario, in a few words. Rows, reports and plots lead with it.
+
+use core::fmt;
+
+use crate::account::Count;
+use crate::details::Details;
+use crate::figures::Figure;
+use crate::record::RunRecord;
+use crate::requirements::{Kind, Requirement, Status};
+use crate::summary::SummaryRow;
+use crate::verdict::Word;
+
+/// How many kinds of anomaly an outcome names. The counts of records have the others.
+const NAMED: usize = 2;
+
+/// Such as `39 lost, as expected`, `nothing lost; recovered in 11 s` or `FAILED: 12 duplicated`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// What happened to the records, or why the trials failed.
+    pub records: String,
+    /// Whether and when clients recovered, if anything delayed them.
+    pub timing: Option<String>,
+    /// How bad it is.
+    pub severity: Severity,
+}
+
+/// Chooses the colour of an [`Outcome`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum Severity {
+    /// No record had an anomaly.
+    Clean,
+    /// Records were repeated or reordered, say, or a group cannot keep up, or the trials had no verdict.
+    Disturbed,
+    /// Records were lost or skipped, or their sends failed, but the scenario tolerates that.
+    Harmed,
+    /// The scenario failed.
+    Failed,
+}
+
+impl Outcome {
+    /// The outcome of one trial.
+    #[must_use]
+    pub fn of_record(record: &RunRecord) -> Outcome {
+        Outcome::new(record.verdict, &record.details)
+    }
+
+    /// The outcome of all trials of a scenario. Records are totals, and the recovery is the longest.
+    #[must_use]
+    pub fn of_row(row: &SummaryRow) -> Outcome {
+        Outcome::new(row.verdict, &row.details)
+    }
+
+    /// The outcome of trials that had this verdict.
+    #[must_use]
+    pub fn new(verdict: Word, details: &Details) -> Outcome {
+        let account = &details.account;
+        let mut anomalies = Count::ANOMALIES.to_vec();
+        anomalies.retain(|count| account.sum(*count).records > 0);
+        let is_harm = |count: &Count| matches!(count, Count::Lost | Count::Skipped | Count::Failed);
+        let severity = match verdict {
+            Word::Missed | Word::Violation | Word::Error => Severity::Failed,
+            _ if anomalies.iter().any(is_harm) => Severity::Harmed,
+            Word::Pass if anomalies.is_empty() && account.overload().is_none() => Severity::Clean,
+            _ => Severity::Disturbed,
+        };
+        let records = match verdict {
+            Word::Pass | Word::Allowed => tolerated(details, &anomalies),
+            Word::Found => expected(details, &anomalies),
+            Word::Missed | Word::Violation => format!("FAILED: {}", failure(details, &anomalies)),
+            Word::Inconclusive if anomalies.is_empty() => "no verdict".to_owned(),
+            Word::Inconclusive => format!("no verdict; {}", amounts(details, &anomalies)),
+            Word::Error => "FAILED: an error in Trial".to_owned(),
+        };
+        Outcome {
+            records,
+            timing: timing(details),
+            severity,
+        }
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.timing {
+            Some(timing) => write!(f, "{}; {timing}", self.records),
+            None => f.write_str(&self.records),
+        }
+    }
+}
+
+/// `39 lost, 34 reordered`
+fn amounts(details: &Details, counts: &[Count]) -> String {
+    let amount = |count: &Count| match (count, details.account.sum(*count)) {
+        (Count::Failed, amount) if amount.records == 1 => format!("{amount} failed send"),
+        (Count::Failed, amount) => format!("{amount} failed sends"),
+        (_, amount) => format!("{amount} {}", count.name()),
+    };
+    Vec::from_iter(counts.iter().take(NAMED).map(amount)).join(", ")
+}
+
+fn tolerated(details: &Details, anomalies: &[Count]) -> String {
+    let account = &details.account;
+    let mut counts = anomalies.to_vec();
+    let unprocessed = [Count::DeadLettered, Count::Remaining];
+    counts.extend(unprocessed.into_iter().filter(|count| account.sum(*count).records > 0));
+    if !counts.is_empty() {
+        amounts(details, &counts)
+    } else if account.is_empty() {
+        // Files of older releases have no counts.
+        "passed".to_owned()
+    } else if account.sum(Count::Acknowledged).records == 0 && account.sum(Count::Processed).records == 0 {
+        "no records".to_owned()
+    } else if account.sum(Count::Lost).is_exact && account.sum(Count::Skipped).is_exact {
+        "nothing lost".to_owned()
+    } else {
+        "no loss seen".to_owned()
+    }
+}
+
+/// Calls only those anomalies expected that the scenario names.
+fn expected(details: &Details, anomalies: &[Count]) -> String {
+    let shown = details.requirements.iter();
+    let shown = Vec::from_iter(shown.filter(|one| one.kind == Kind::Expect && one.status == Status::Met));
+    let (expected, others): (Vec<Count>, Vec<Count>) = anomalies
+        .iter()
+        .partition(|count| shown.iter().any(|one| is_about(one, **count)));
+    let text = match shown.first() {
+        Some(one) if expected.is_empty() => format!("{}, as expected", one.name),
+        None => return tolerated(details, anomalies),
+        _ => format!("{}, as expected", amounts(details, &expected)),
+    };
+    with_losses(text, details, &others)
+}
+
+/// Names what failed, and never says that nothing was lost: a pipeline can lose what no count covers.
+fn failure(details: &Details, anomalies: &[Count]) -> String {
+    let missed = Vec::from_iter(details.requirements.iter().filter(|one| one.status == Status::Missed));
+    let is_failing = |count: &&Count| {
+        let mut limits = missed.iter().filter(|one| matches!(one.kind, Kind::Forbid | Kind::AtMost));
+        limits.any(|one| is_about(one, **count))
+            || count.checks().iter().any(|id| details.violated_rules.contains_key(*id))
+    };
+    let (failing, others): (Vec<Count>, Vec<Count>) = anomalies.iter().partition(is_failing);
+    let text = if !failing.is_empty() {
+        amounts(details, &failing)
+    } else if let Some(check) = details.violated_rules.keys().next() {
+        check.clone()
+    } else {
+        match missed.first() {
+            Some(one) if one.kind == Kind::Expect => format!("no {}", one.name),
+            Some(one) if one.kind == Kind::Measure => one.name.clone(),
+            Some(one) => one.title(),
+            None => "see the findings".to_owned(),
+        }
+    };
+    with_losses(text, details, &others)
+}
+
+/// Adds the records among `others` that are gone, since a reader would otherwise assume that there are none.
+fn with_losses(text: String, details: &Details, others: &[Count]) -> String {
+    match others.first() {
+        Some(&count @ (Count::Lost | Count::Skipped)) => format!("{text}; also {}", amounts(details, &[count])),
+        _ => text,
+    }
+}
+
+/// A requirement names a count, or a check by its id and perhaps its name in words.
+fn is_about(requirement: &Requirement, count: Count) -> bool {
+    let id = requirement.name.split(' ').next().unwrap_or_default();
+    requirement.name == count.key() || count.checks().contains(&id)
+}
+
+fn timing(details: &Details) -> Option<String> {
+    if let Some(overload) = details.account.overload() {
+        return Some(overload);
+    }
+    let longest = details.figures.spread(Figure::Recovery)?.max;
+    let time = Figure::Recovery.show(longest);
+    let trials = details.figures.trials();
+    if !trials.iter().all(|trial| trial.is_recovered()) {
+        return Some("recovery unfinished".to_owned());
+    }
+    let word = if trials.len() > 1 { "within" } else { "in" };
+    (longest > 0.0).then(|| format!("recovered {word} {time}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn outcome(verdict: Word, topic: &Value, more: Value) -> String {
+        let mut counts = json!({ "acknowledged": 900, "failed": 0, "not_sent": 0, "aborted": 0, "lost": 0,
+            "duplicated": 0, "reordered": 0 });
+        counts.as_object_mut().unwrap().extend(topic.as_object().unwrap().clone());
+        let mut details = more;
+        details["record_counts"] = json!({ "topics": { "orders": counts } });
+        Outcome::new(verdict, &serde_json::from_value(details).unwrap()).to_string()
+    }
+
+    #[test]
+    fn an_outcome_says_what_happened_to_the_records() {
+        let asked = |kind, name, status| json!({ "requirements": [{ "kind": kind, "name": name, "status": status }] });
+        let recovery = |recovered| {
+            json!({ "figures": [{ "recoveries": [{ "fault": "kill", "at": 5, "seconds": 11, "recovered": recovered }] }] })
+        };
+        let (clean, both) = (json!({}), json!({ "lost": 39, "duplicated": 4 }));
+        let violated = json!({ "violated_rules": { "missing-output": ["rule"] } });
+        for (verdict, topic, more, text) in [
+            (Word::Pass, &clean, recovery(true), "nothing lost; recovered in 11 s"),
+            (Word::Pass, &clean, recovery(false), "nothing lost; recovery unfinished"),
+            (Word::Pass, &json!({ "lost": null }), json!({}), "no loss seen"),
+            (Word::Pass, &json!({ "acknowledged": 0 }), json!({}), "no records"),
+            (Word::Allowed, &both, json!({}), "39 lost, 4 duplicated"),
+            (Word::Found, &both, asked("expect", "lost-write", "met"), "39 lost, as expected"),
+            (Word::Found, &both, asked("expect", "duplicate", "met"), "4 duplicated, as expected; also 39 lost"),
+            (Word::Violation, &both, asked("forbid", "lost", "missed"), "FAILED: 39 lost"),
+            (Word::Violation, &clean, violated, "FAILED: missing-output"),
+            (Word::Missed, &both, asked("measure", "lag(a) below 9", "missed"), "FAILED: lag(a) below 9; also 39 lost"),
+            (Word::Missed, &clean, asked("expect", "lost-write", "missed"), "FAILED: no lost-write"),
+            (Word::Inconclusive, &clean, json!({}), "no verdict"),
+        ] {
+            assert_eq!(outcome(verdict, topic, more), text);
+        }
+    }
+}
