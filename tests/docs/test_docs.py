@@ -87,6 +87,19 @@ def test_mutate(tmp_path: Path, environment: dict[str, str]) -> None:
     Reader(tmp_path, environment).follow("docs/mutate.md")
 
 
+def test_recipes(tmp_path: Path, environment: dict[str, str]) -> None:
+    Reader(tmp_path, environment).follow("docs/recipes.md")
+    summaries = [json.loads(file.read_text()) for file in tmp_path.glob("trial-runs/[0-9]*/summary.json")]
+    assert len(summaries) == sum(block.language == "console" for block in blocks("docs/recipes.md"))
+    for row in (scenario["row"] for summary in summaries for scenario in summary["scenarios"]):
+        anomalies = {frozenset(seed.get("anomalies", {})) for seed in row["figures"]}
+        assert len(anomalies) == 1, f"the outcome of {row['scenario']} depends on the seed: {anomalies}"
+
+
+def test_no_recipe_scrolls_sideways() -> None:
+    assert [line for block in blocks("docs/recipes.md") for line in block.text.splitlines() if len(line) > 90] == []
+
+
 def test_the_readme_is_short() -> None:
     lines = README.splitlines()
     assert len(lines) <= 150
