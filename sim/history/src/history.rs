@@ -40,24 +40,24 @@ pub const FIRST_CLIENT: u32 = 1001;
 /// The node of an event that concerns no single node.
 pub const NOWHERE: NodeId = NodeId(u32::MAX);
 
-/// Simulated time: nanoseconds since the trial began, on no node's clock.
+/// Simulated time, in nanoseconds since the trial began. Faults of the nodes' clocks do not affect it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct SimTime(pub u64);
 
 impl SimTime {
-    /// The time this long after the beginning.
+    /// The time `duration` after the start of the trial.
     #[must_use]
     pub fn after(duration: Duration) -> SimTime {
         SimTime(duration.as_nanos() as u64)
     }
 
-    /// How long after `earlier` it is; zero if it is before.
+    /// The time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: SimTime) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// Seconds since the beginning.
+    /// The seconds since the start of the trial.
     #[must_use]
     pub fn seconds(self) -> f64 {
         self.0 as f64 / 1e9
@@ -103,17 +103,17 @@ impl fmt::Debug for SimTime {
     }
 }
 
-/// When something happened: the number of the delivered event that caused it, and the time.
+/// A point in a trial, as a step and a simulated time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Default)]
 pub struct At {
-    /// Counts delivered events from 1; 0 is the set-up.
+    /// The number of the simulator's event, from 1. Step 0 is the set-up.
     pub step: u64,
-    /// The time.
+    /// The simulated time of that step.
     pub time: SimTime,
 }
 
-/// Names one record that a program sent, unique in the run: they are counted from 1. A record's value begins with it,
-/// big-endian; a tombstone has it in a header.
+/// The id of a sent record, unique within a trial and counted from 1. It is the big-endian prefix of the record's
+/// value. A tombstone carries it in a header.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Uid(pub u64);
 
@@ -123,13 +123,13 @@ broker_core::row!(struct At { step, time });
 /// One line of the history.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// When.
+    /// The step and simulated time of the entry.
     pub at: At,
-    /// Whose doing: a client's node, or the node that the environment affected.
+    /// The client's node, or the node that a fault affected.
     pub process: NodeId,
-    /// Which run of that process, from 0.
+    /// The number of times that the process had been restarted before.
     pub incarnation: u32,
-    /// What.
+    /// The kind of entry, with its details.
     pub what: What,
 }
 
@@ -251,18 +251,18 @@ impl SendsOk {
 /// The send did not take effect and never will.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SendFailed {
-    /// Which record.
+    /// The id of the record that was not written.
     pub uid: Uid,
     /// Where it was to go, if its producer had decided that.
     pub partition: Option<TopicPartition>,
-    /// Why.
+    /// The error that the producer reported.
     pub error: ErrorCode,
 }
 
 /// The send may have taken effect, or may still.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SendUnknown {
-    /// Which record.
+    /// The id of the record whose outcome is unknown.
     pub uid: Uid,
     /// Where it was to go, if its producer had decided that.
     pub partition: Option<TopicPartition>,
@@ -417,10 +417,10 @@ pub struct Processing {
     pub attempt: u32,
 }
 
-/// What became of a record.
+/// The result of one attempt to process a record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ProcessOutcome {
-    /// It was processed.
+    /// The record was processed successfully.
     Processed,
     /// This attempt failed, and the same program will try again before it goes on.
     WillRetry,
@@ -487,64 +487,64 @@ pub struct PolledRecord {
     pub is_probe: bool,
 }
 
-/// An event of the environment: a failure, a fault, or its end.
+/// An event that no client call caused: a process started or ended, or a fault began or ended.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Environment {
-    /// The process ended; its page cache is kept.
+    /// The process was killed. Its page cache survives.
     Killed,
-    /// The machine lost power; so many bytes that no sync had covered are gone.
+    /// The machine lost power, and with it all data that was not synced to disk.
     PowerLost {
-        /// Bytes of the page cache that the durable image lacks.
+        /// The number of bytes that were not synced.
         lost_bytes: u64,
     },
-    /// The process ended, and an empty disk has taken the place of its own.
+    /// The process ended, and its disk was replaced with an empty one.
     DiskReplaced {
-        /// Bytes of all files that were on the old one.
+        /// The total size of the files on the old disk.
         lost_bytes: u64,
     },
     /// A batch on the node's disk was damaged.
     BatchDamaged {
-        /// Whose log.
+        /// The partition whose log has the batch.
         partition: TopicPartition,
-        /// The offset of its first record.
+        /// The offset of the batch's first record.
         offset: Offset,
     },
-    /// The machine stopped itself because it had read a damaged batch; its host starts it again.
+    /// The node halted because it read a damaged batch. It is restarted automatically.
     DamageFound,
-    /// The process runs (again).
+    /// The process started or restarted.
     Started,
-    /// The process is paused.
+    /// The process was paused.
     Paused,
-    /// The process goes on.
+    /// The process resumed after a pause.
     Resumed,
-    /// The machine stopped itself.
+    /// The node halted itself.
     Halted,
-    /// The machine stopped itself because its disk failed.
+    /// The node halted because its disk failed.
     DiskFailed {
-        /// Bytes that it had written since, and that are gone.
+        /// The number of bytes that it wrote after the failure, which are lost.
         lost_bytes: u64,
     },
-    /// The machine stopped itself because its files fill its disk.
+    /// The node halted because its disk is full.
     DiskFull {
-        /// What the disk has room for, in bytes.
+        /// The disk's capacity in bytes.
         disk_size: u64,
-        /// Bytes that the machine had written since, and that are gone.
+        /// The number of bytes that it wrote after the disk had filled, which are lost.
         lost_bytes: u64,
     },
-    /// The program finished, and its process with it.
+    /// The program returned, and its process ended.
     Ended,
-    /// The program panicked, and its process died of it.
+    /// The program panicked, which ended its process.
     Panicked {
-        /// `file:line:column`.
+        /// The location of the panic, as `file:line:column`.
         place: String,
-        /// What it said.
+        /// The panic's message.
         message: String,
     },
-    /// A fault of network, disk, clock or program began: its description, for people, and its effect.
+    /// A fault of a network, disk, clock or program began. The fields are its description and its effect.
     FaultBegan(String, Effect),
-    /// It ended.
+    /// The fault with this description ended.
     FaultEnded(String),
-    /// The faults are over, everything is healed and running: from here on the cluster must recover.
+    /// All faults have ended and all nodes are running. The cluster must now recover.
     Healed,
     /// The fault that has just begun affects only these nodes. Without this line it may affect all of them.
     FaultTargets(Vec<NodeId>),

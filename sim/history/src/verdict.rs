@@ -20,7 +20,7 @@ pub use unit::Unit;
 pub use way_out::{cause_of, way_out_of, with_way_out};
 pub use weakness::Weakness;
 
-/// How a check ruled on a finding.
+/// Whether a finding is a violation, is allowed, or could not be decided.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Ruling {
     /// A guarantee was broken.
@@ -34,15 +34,15 @@ pub enum Ruling {
 /// One finding of one check.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// The check.
+    /// The check that reported the finding.
     pub check: Check,
-    /// Its ruling.
+    /// Whether the finding is a violation.
     pub ruling: Ruling,
     /// The clause that allows it. `None` for other rulings, and for a user-defined reason.
     pub clause: Option<Clause>,
-    /// What the finding has in common with others of its kind, for grouping: no ids, no offsets, no times.
+    /// The kind of finding, without ids, offsets or times, so that similar findings can be grouped.
     pub shape: String,
-    /// One sentence of evidence: uid, partition, offset, clause.
+    /// One sentence with the details, such as the record's id, partition and offset.
     pub evidence: String,
     /// When it happened, even if it was judged only at the end of the trial.
     pub at: At,
@@ -51,7 +51,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Check and shape: equal for failures of one cause.
+    /// The check's id and the finding's shape. Failures with the same cause have the same signature.
     #[must_use]
     pub fn signature(&self) -> String {
         if self.shape.is_empty() {

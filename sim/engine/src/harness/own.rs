@@ -13,8 +13,8 @@ use crate::sweep::summary::Notes;
 use crate::toml_file::error::ScenarioError;
 use crate::toml_file::sources::Sources;
 
-/// A trial of a user's own programs: a scenario sets the stage (cluster, load, faults, expectations), and the programs
-/// run beside those of the scenario, on simulated nodes of their own.
+/// Runs your own programs against a simulated cluster. A scenario describes the cluster, load, faults and expectations.
+/// Your programs run beside the scenario's clients, each on its own simulated node.
 ///
 /// ```
 /// use std::time::Duration;
@@ -32,10 +32,10 @@ use crate::toml_file::sources::Sources;
 /// trial.sweep(0..3).assert_pass();
 /// ```
 ///
-/// A failure says how to see it again: `TRIAL_SEED=7 cargo test billing_survives`. With that variable, [`Trial::sweep`]
-/// runs this seed alone, and every trial of this seed prints its story and keeps its files. `TRIAL_FOLLOW=billing/1`
-/// also prints the events of one client, group or partition, or the journey of a record (`uid:17`), between `TRIAL_SINCE`
-/// and `TRIAL_UNTIL`.
+/// A failure prints the command that reproduces it: `TRIAL_SEED=7 cargo test billing_survives`. With that variable set,
+/// [`Trial::sweep`] runs only that seed, and every trial with that seed prints its faults, findings and verdict, and
+/// keeps its files. `TRIAL_FOLLOW=billing/1` also prints the events of one client, group, partition or record
+/// (`uid:17`), between `TRIAL_SINCE` and `TRIAL_UNTIL`.
 #[derive(Debug)]
 pub struct Trial {
     stage: Stage,
@@ -55,27 +55,27 @@ enum Stage {
     Read(Box<Scenario>),
 }
 
-/// Of which trials the files are kept: the scenario as it was understood, the record, its plots.
+/// Selects the trials whose files are kept: the parsed scenario, the run record and the plots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Keep {
-    /// Of none.
+    /// Keep no files.
     Nothing,
-    /// Of those that did not come out as the scenario expects; of a sweep the first three of each signature.
+    /// Keep the files of failed trials. A sweep keeps the first three of each signature.
     #[default]
     Failures,
-    /// Of all.
+    /// Keep the files of every trial.
     Everything,
 }
 
 impl Trial {
-    /// A trial on this stage.
+    /// Creates a trial of `scenario`.
     #[must_use]
     pub fn new(scenario: Scenario) -> Trial {
         Trial::on(Stage::Read(Box::new(scenario)))
     }
 
-    /// A trial on the stage of a scenario file's text. Its faults may affect the user's programs by name
-    /// (`client billing/1`).
+    /// Creates a trial from the text of a scenario file. Its faults can target your programs by name (`client
+    /// billing/1`).
     #[must_use]
     pub fn from_toml(text: &str) -> Trial {
         Trial::on(Stage::Text(text.to_owned()))
@@ -94,7 +94,8 @@ impl Trial {
         }
     }
 
-    /// One program more; its name in faults and reports is `<name>/1`. Each run of it calls `main`, also after a crash.
+    /// Adds a program, which faults and reports call `<name>/1`. `main` is called when it starts, and again after each
+    /// restart.
     #[must_use]
     pub fn program<F>(self, name: &str, main: impl Fn(Env) -> F + Send + Sync + 'static) -> Trial
     where
@@ -103,7 +104,7 @@ impl Trial {
         self.programs(name, Instances::default(), main)
     }
 
-    /// Several instances of a program: `<name>/1`, `<name>/2`, …
+    /// Adds several instances of a program: `<name>/1`, `<name>/2`, …
     #[must_use]
     pub fn programs<F>(
         mut self,
@@ -126,8 +127,9 @@ impl Trial {
         self
     }
 
-    /// The program that was added last is the consumer group `group`, and promises to process every record of these
-    /// topics: no commit may pass a record whose work has not ended, and the trial ends only when all is processed.
+    /// Declares that the last added program is the consumer group `group`, and must process every record of `topics`.
+    /// It must not commit past a record that is still in progress, and the trial ends only when it has processed
+    /// everything.
     ///
     /// # Panics
     /// When no program was added.
@@ -139,8 +141,8 @@ impl Trial {
         self
     }
 
-    /// A check of the user's own, asked at the end of each trial with all that happened. What it returns as its error
-    /// is a violation with the signature `own: <name>`, and so is a panic (`panic: <place>`).
+    /// Adds a user-defined check, which is called with the whole history at the end of each trial. An error that it
+    /// returns is a violation with the signature `own: <name>`. A panic is a violation too (`panic: <place>`).
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -166,8 +168,9 @@ impl Trial {
         self
     }
 
-    /// A check of the user's own, asked at each event of the history while the trial runs: its finding says when it was
-    /// broken first. It must be quick, as there may be a hundred thousand events: look at [`View::event`] first.
+    /// Adds a user-defined check that is called after each event, so that its finding has the time of the first
+    /// violation. Keep it fast, since a trial may have a hundred thousand events: test [`View::event`] before you scan
+    /// the history.
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -190,8 +193,8 @@ impl Trial {
         self
     }
 
-    /// Plants a defect that a real system once had (`trial list` names them all). A test that still passes does not
-    /// look where that defect shows.
+    /// Plants a known bug in the simulated brokers or clients (`trial list` names them all). Use it to verify that your
+    /// test notices that bug.
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -212,7 +215,8 @@ impl Trial {
         self
     }
 
-    /// The trial's name in messages and in the folder of its files, instead of that of the test that makes it.
+    /// Sets the name used in messages and for the folder of the trial's files. The default is the name of the running
+    /// test.
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -226,7 +230,7 @@ impl Trial {
         self
     }
 
-    /// The folder for files of trials: `<dir>/<name>/<seed>/`, instead of `target/trial/<name>/<seed>/`.
+    /// Writes the files of trials to `<dir>/<name>/<seed>/` instead of `target/trial/<name>/<seed>/`.
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -244,7 +248,7 @@ impl Trial {
         self
     }
 
-    /// Of which trials the files are kept; of failures alone if nothing is said.
+    /// Selects the trials whose files are kept. The default is [`Keep::Failures`].
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -267,8 +271,8 @@ impl Trial {
         name.unwrap_or_else(|| "trial".to_owned())
     }
 
-    /// The program that was added last may read this file, or all files in this folder: fixtures, whose content is a part
-    /// of the test. Nothing else of the real world is there inside of a trial ([`crate::program`] says what is guarded).
+    /// Lets the last added program read this file, or all files in this folder, such as test fixtures. Access to other
+    /// files is refused; [`crate::program`] lists the restrictions.
     ///
     /// # Panics
     /// When no program was added.
@@ -279,10 +283,10 @@ impl Trial {
         self
     }
 
-    /// The scenario, with the trial's name and quirks.
+    /// Returns the parsed scenario, with the trial's name and quirks applied.
     ///
     /// # Errors
-    /// With everything that is wrong in the text.
+    /// If the scenario's text is invalid. The error lists every problem.
     pub fn scenario(&self) -> Result<Scenario, ScenarioError> {
         self.parse().map(|(scenario, _)| scenario)
     }

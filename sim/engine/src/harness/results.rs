@@ -20,19 +20,19 @@ use crate::units::show_count;
 const HINT: &str = "hint: add TRIAL_SHRINK=1 for a minimal scenario, TRIAL_WHY=1 for what the failure needs, or \
     TRIAL_FOLLOW=NAME for the events of one client, group, partition or record (`uid:17`)";
 
-/// One trial that was run: its [`Outcome`], and where its files are.
+/// A finished trial: its [`Outcome`], and the folder of its files.
 #[derive(Clone, Debug)]
 pub struct Run {
-    /// What came out.
+    /// The trial's verdict, findings and counts.
     pub outcome: Outcome,
-    /// Where its files are, if they were kept.
+    /// The folder of the trial's files, if they were kept.
     pub folder: Option<PathBuf>,
     /// What went wrong around it.
     pub(super) troubles: Vec<String>,
     pub(super) replay: String,
 }
 
-/// Many trials that were run. It prints as a report of their failures.
+/// The results of running a range of seeds. `Display` prints a report of the failures.
 #[derive(Clone, Debug)]
 pub struct Sweep {
     pub(super) summary: ScenarioSummary,
@@ -53,14 +53,15 @@ impl Run {
     /// Asserts that the trial came out as its scenario expects.
     ///
     /// # Panics
-    /// When it did not: the message says what was found, where the files are, and in its last line how to see it again.
+    /// If it did not. The message has the findings, the folder of the files, and the command that reproduces the
+    /// failure.
     pub fn assert_pass(&self) -> &Run {
         let is_good = self.judgement.word.is_as_expected() && self.troubles.is_empty();
         assert!(is_good, "{}", self.failure());
         self
     }
 
-    /// The faults, the findings with their witnesses, the verdict.
+    /// Returns a readable account of the trial: its faults, its findings with their witnesses, and its verdict.
     #[must_use]
     pub fn story(&self) -> String {
         let files = self
@@ -97,19 +98,19 @@ impl Run {
 }
 
 impl Sweep {
-    /// How many trials were run.
+    /// The number of trials that were run.
     #[must_use]
     pub fn trials(&self) -> u64 {
         self.summary.row.trials
     }
 
-    /// How many of them did not come out as the scenario expects.
+    /// The number of trials that did not come out as the scenario expects.
     #[must_use]
     pub fn failed(&self) -> u64 {
         self.summary.failures.iter().map(|failure| failure.count).sum()
     }
 
-    /// The failures in the order of their signatures: the signature, how many trials, and the first seed.
+    /// The failures as `(signature, number of trials, first seed)`, sorted by signature.
     pub fn signatures(&self) -> impl Iterator<Item = (&str, u64, u64)> {
         let failures = self.summary.failures.iter();
         let mut failures: Vec<_> = failures
@@ -128,8 +129,8 @@ impl Sweep {
     /// Asserts that all trials came out as the scenario expects.
     ///
     /// # Panics
-    /// When one did not: the message has the failures by signature, each with its count, share, first seed and evidence,
-    /// and in its last line how to see the first of them again.
+    /// If one did not. The message groups the failures by signature, each with its count, share, first seed and
+    /// evidence. It ends with the command that reproduces the first one.
     pub fn assert_pass(&self) -> &Sweep {
         let is_good = self.summary.row.verdict.is_as_expected() && self.troubles.is_empty();
         assert!(is_good, "{self}");

@@ -43,11 +43,11 @@ enum Purpose {
 }
 
 impl Trial {
-    /// Runs the trial with this seed. With `TRIAL_SEED` set to it, its story is printed and its files are kept.
+    /// Runs one trial with `seed`. If `TRIAL_SEED` is that seed, prints [`Run::story`] and keeps the trial's files.
     ///
     /// # Panics
-    /// When the scenario's text is wrong, with the message that `trial lint` would print; and when Trial itself fails. A
-    /// panic of the user's code is a finding.
+    /// If the scenario is invalid, with the message that `trial lint` would print, or if Trial itself fails. A panic in
+    /// your code does not propagate: it becomes a finding.
     #[must_use]
     pub fn run(&self, seed: u64) -> Run {
         let purpose = match asked_seed() == Some(seed) {
@@ -60,7 +60,8 @@ impl Trial {
         run
     }
 
-    /// Runs the trials of these seeds on all cores. With `TRIAL_SEED` set, that seed alone, with its story.
+    /// Runs one trial for each seed, on all cores. If `TRIAL_SEED` is set, runs only that seed and prints
+    /// [`Run::story`].
     ///
     /// ```
     /// # use sim_engine as sim;
@@ -71,7 +72,7 @@ impl Trial {
     /// ```
     ///
     /// # Panics
-    /// When the scenario's text is wrong, or there are no seeds.
+    /// If the scenario is invalid, or `seeds` is empty.
     #[must_use]
     pub fn sweep(&self, seeds: Range<u64>) -> Sweep {
         assert!(!seeds.is_empty(), "the range of seeds {seeds:?} is empty");

@@ -24,15 +24,16 @@ thread_local! {
 }
 
 impl Trial {
-    /// Runs the trial in this process and in a second one, and insists that the two are the same, event by event. What no
-    /// trial can renew (a static of the user's code, `select!` without `biased;`, an address) shows itself here.
+    /// Checks determinism: runs the trial in this process and in a second one, and compares their events. This finds
+    /// inputs that the seed does not control, such as a static in your code, `select!` without `biased;`, or a memory
+    /// address.
     ///
-    /// The second process is this test binary, asked for the test that is running. Where there is none (in a doctest, in
-    /// a `main`) the second trial runs in this process, which is said on standard error.
+    /// The second process is this test binary, running only the current test. Outside a test (in a doctest or in
+    /// `main`), the second trial runs in this process, and a note on standard error says so.
     ///
     /// # Panics
-    /// When the two differ: the message names the first event that does. When [`Trial::run`] panics. When the second
-    /// process cannot be started, or does not come here.
+    /// If the two runs differ, with the first differing event in the message. Also if [`Trial::run`] panics, or if the
+    /// second process fails to start or never reaches this call.
     pub fn verify(&self, seed: u64) -> Outcome {
         let call = CALLS.replace(CALLS.get() + 1);
         match second() {

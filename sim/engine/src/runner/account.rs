@@ -16,8 +16,8 @@ use crate::history::{
 };
 use crate::words::{self, error_name};
 
-/// What happened in a trial, in the order in which it happened: who sent, polled, processed and committed what, and what
-/// the faults did. Checks of a user's own read it ([`crate::harness::Trial::check`], [`crate::harness::Trial::invariant`]).
+/// The events of a trial in order: what clients sent, polled, processed and committed, and what the faults did.
+/// User-defined checks read it ([`crate::harness::Trial::check`], [`crate::harness::Trial::invariant`]).
 #[derive(Clone, Default, Debug)]
 pub struct History {
     events: Vec<Event>,
@@ -28,197 +28,198 @@ pub struct History {
     topics: SortedMap<TopicId, Arc<str>>,
 }
 
-/// One thing that happened.
+/// One event of a [`History`].
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// When.
+    /// The step and simulated time of the event.
     pub at: At,
-    /// Whose doing: `billing/1`, `broker 3`, or `everywhere` for faults of network and disks.
+    /// The client or node that acted or was affected: `billing/1`, `broker 3`, or `everywhere` for network and disk
+    /// faults.
     pub who: Arc<str>,
-    /// Which run of that process, from 0.
+    /// The number of times that the process had been restarted before the event.
     pub run: u32,
-    /// What.
+    /// The kind of event, with its details.
     pub what: Happened,
 }
 
-/// A partition by its topic's name: `orders/0`.
+/// A partition, displayed as `orders/0`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Partition {
-    /// The topic.
+    /// The topic's name.
     pub topic: Arc<str>,
-    /// Its number in the topic.
+    /// The partition's index in its topic, from 0.
     pub index: i32,
 }
 
 /// A record that a program sent.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sent {
-    /// Its name in the trial; a record that is sent again has another one.
+    /// The record's id within the trial. If a program sends the same content again, that record has a new id.
     pub uid: Uid,
     /// The program that sent it.
     pub by: Arc<str>,
-    /// When it was handed to the producer.
+    /// The time at which the program called `send`.
     pub at: At,
-    /// Where to.
+    /// The destination topic.
     pub topic: Arc<str>,
-    /// Its key.
+    /// The record's key, if it has one.
     pub key: Option<Bytes>,
-    /// Its payload.
+    /// The payload that the program gave the record.
     pub payload: Bytes,
 }
 
-/// Work on one record.
+/// One attempt of a program to process a record.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Worked {
-    /// For which group; none without one.
+    /// The consumer's group, or `None` if it has no `group.id`.
     pub group: Option<Arc<str>>,
-    /// Where the record was read.
+    /// The partition that the record was read from.
     pub partition: Partition,
-    /// Its offset.
+    /// The record's offset in that partition.
     pub offset: Offset,
-    /// Its name, if it was sent in this trial.
+    /// The record's id, if it was sent in this trial.
     pub uid: Option<Uid>,
-    /// Counts the attempts at this record through all topics that it passes, from 1.
+    /// The number of this attempt, from 1. The count continues across retry topics.
     pub attempt: u32,
 }
 
 /// A record that a poll returned.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Read {
-    /// Where from.
+    /// The partition that the record was read from.
     pub partition: Partition,
-    /// Its offset.
+    /// The record's offset in that partition.
     pub offset: Offset,
-    /// Its name, if it was sent in this trial.
+    /// The record's id, if it was sent in this trial.
     pub uid: Option<Uid>,
 }
 
-/// What happened.
+/// The kinds of event in a [`History`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Happened {
-    /// A record was handed to a producer; [`History::record`] has it.
+    /// A program called `send`. [`History::record`] returns the record with this id.
     Sent(Uid),
-    /// The send took effect.
+    /// The producer reported a send as successful.
     Acked {
-        /// Which record.
+        /// The id of the acknowledged record.
         uid: Uid,
-        /// Where it went.
+        /// The partition that the record was sent to.
         partition: Partition,
-        /// At which offset, if the ack has one.
+        /// The record's offset, if the acknowledgement has one. With `acks=0` it does not.
         offset: Option<Offset>,
     },
-    /// The send did not take effect and never will.
+    /// A send failed for certain: the record is not in the log, and never will be.
     SendFailed {
-        /// Which record.
+        /// The id of the record that was not written.
         uid: Uid,
-        /// Why.
+        /// The error that the producer reported.
         error: ErrorCode,
     },
-    /// The send may have taken effect, or may still.
+    /// A send failed with an unknown outcome: the record may be in the log, or may still arrive there.
     SendUnknown {
-        /// Which record.
+        /// The id of the record whose outcome is unknown.
         uid: Uid,
         /// The error that the producer reported.
         error: ErrorCode,
     },
     /// A producer was opened.
     ProducerOpened {
-        /// When its sends are answered.
+        /// The producer's `acks` setting.
         acks: Acks,
     },
     /// A consumer was opened.
     ConsumerOpened,
     /// A consumer of a group was closed.
     ConsumerClosed,
-    /// All sends of its producer have ended, which still counts so many bytes of `buffer.memory` as used.
+    /// A producer has no pending sends, but still counts this many bytes of `buffer.memory` as used.
     BufferHeld(u64),
     /// A program was notified of a rebalance.
     Notified,
-    /// A consumer cannot go on by itself, for this reason.
+    /// A consumer hit an error from which it cannot recover by itself. The string describes the error.
     ConsumerFailed(String),
     /// A poll returned records, in this order.
     Polled(Vec<Read>),
-    /// A program moved the position of its consumer.
+    /// A program moved its consumer to an offset, as with `seek`.
     Sought {
-        /// In which partition.
+        /// The partition whose position changed.
         partition: Partition,
-        /// Where to.
+        /// The new position.
         to: Offset,
     },
-    /// A program moved the position of its consumer to an offset that this has to ask for.
+    /// A program moved its consumer to a position that the broker must look up, as with `seek_to_end`.
     SoughtTo {
-        /// In which partition.
+        /// The partition whose position changed.
         partition: Partition,
-        /// Where to.
+        /// The position to look up.
         spec: OffsetSpec,
     },
     /// A program paused a partition of its consumer, or resumed it.
     Paused {
-        /// Which partition.
+        /// The partition that was paused or resumed.
         partition: Partition,
-        /// Whether it is paused from now on.
+        /// `true` for a pause, `false` for a resume.
         is_paused: bool,
     },
-    /// A program began to work on a record.
+    /// A program began to process a record.
     Began(Worked),
-    /// It ended that work.
+    /// A program finished an attempt to process a record, with this outcome.
     Ended(Worked, ProcessOutcome),
-    /// A commit was asked for.
+    /// An offset commit was requested, by the program or by auto-commit.
     CommitAsked {
-        /// Of which group.
+        /// The group whose offsets are being committed.
         group: Arc<str>,
-        /// The positions: the next offsets to read.
+        /// For each partition, the next offset to read.
         offsets: Vec<(Partition, Offset)>,
     },
-    /// A commit ended.
+    /// An offset commit succeeded or failed.
     CommitEnded {
-        /// Of which group.
+        /// The group whose offsets were being committed.
         group: Arc<str>,
-        /// The positions.
+        /// For each partition, the next offset to read.
         offsets: Vec<(Partition, Offset)>,
-        /// Why it failed; none when it took effect.
+        /// The commit's error, or `None` if it succeeded.
         error: Option<ErrorCode>,
     },
     /// A program called a service.
     Called {
-        /// Its name.
+        /// The service's name.
         service: Arc<str>,
-        /// For which record.
+        /// The id of the record that the call was made for.
         uid: Option<Uid>,
         /// Whether the call took effect.
         effect: bool,
-        /// Whether the caller got a success.
+        /// Whether the caller saw a success. A call can take effect and still fail, if its response is lost.
         ok: bool,
     },
     /// A process started, died, was paused or resumed, or a fault began or ended.
     Environment(Environment),
-    /// A transactional producer took a step.
+    /// A transactional producer was initialized, began or ended a transaction, added offsets to one, or failed.
     Transaction {
-        /// Its `transactional.id`.
+        /// The producer's `transactional.id`.
         transactional_id: Arc<str>,
-        /// What it did.
+        /// The transactional call or its result.
         step: TransactionStep,
     },
-    /// A program made an output of the input at this offset.
+    /// A program sent a record as the output for an input record.
     Transformed {
-        /// Where the input was read.
+        /// The input's partition.
         partition: Partition,
-        /// Its offset.
+        /// The input's offset.
         offset: Offset,
-        /// The output.
+        /// The id of the output record.
         output: Uid,
     },
-    /// Acknowledgements of a share consumer have ended.
+    /// A share consumer's acknowledgements succeeded or failed.
     #[non_exhaustive]
     Acknowledged {
         /// The share group.
         group: Arc<str>,
-        /// The partition.
+        /// The partition of the acknowledged records.
         partition: Partition,
-        /// The offsets, each with its type.
+        /// Each acknowledged offset, with the type of its acknowledgement.
         offsets: Vec<(Offset, AcknowledgeType)>,
-        /// Why they failed, although they may have taken effect; none if they succeeded.
+        /// The error, or `None` on success. Acknowledgements that failed may still have taken effect.
         error: Option<ErrorCode>,
     },
 }
@@ -233,24 +234,24 @@ impl History {
         }
     }
 
-    /// Everything, the oldest first.
+    /// All events, oldest first.
     #[must_use]
     pub fn events(&self) -> &[Event] {
         &self.events
     }
 
-    /// The record of this name, if it was sent in this trial.
+    /// The record with this id, if it was sent in this trial.
     #[must_use]
     pub fn record(&self, uid: Uid) -> Option<&Sent> {
         self.records.get(&uid)
     }
 
-    /// All records that were handed to producers, the oldest first.
+    /// All records that programs passed to `send`, oldest first.
     pub fn sent(&self) -> impl Iterator<Item = &Sent> {
         self.records.values()
     }
 
-    /// The records whose sends were answered ok, in the order of the answers.
+    /// The records whose sends succeeded, in the order of their acknowledgements.
     pub fn acked(&self) -> impl Iterator<Item = &Sent> {
         self.events.iter().filter_map(|event| match &event.what {
             Happened::Acked { uid, .. } => self.record(*uid),
@@ -258,8 +259,8 @@ impl History {
         })
     }
 
-    /// The records that polls returned, each with the event and what was sent. Records that the trial did not send are
-    /// left out.
+    /// The records that polls returned, each with the poll's event. Records that were not sent in this trial are left
+    /// out.
     pub fn polled(&self) -> impl Iterator<Item = (&Event, &Sent)> {
         self.events.iter().flat_map(move |event| {
             let reads = match &event.what {
@@ -272,7 +273,7 @@ impl History {
         })
     }
 
-    /// The records that programs said they had processed, each with the event and what was sent.
+    /// The records that programs reported as processed, each with the event of that report.
     pub fn processed(&self) -> impl Iterator<Item = (&Event, &Sent)> {
         self.events.iter().filter_map(|event| match &event.what {
             Happened::Ended(work, ProcessOutcome::Processed) => Some((event, self.record(work.uid?)?)),
@@ -280,7 +281,8 @@ impl History {
         })
     }
 
-    /// Where the group's newest successful commit of this partition (`orders/0`) stands; none without one.
+    /// The offset of the group's latest successful commit for a partition such as `orders/0`, or `None` if there is
+    /// none.
     #[must_use]
     pub fn committed(&self, group: &str, partition: &str) -> Option<Offset> {
         self.events.iter().rev().find_map(|event| match &event.what {
@@ -297,7 +299,7 @@ impl History {
         })
     }
 
-    /// What the environment did: processes that started or ended, faults that began or were over.
+    /// The events that clients did not cause: processes that started or ended, and faults that began or ended.
     pub fn environment(&self) -> impl Iterator<Item = (&Event, &Environment)> {
         self.events.iter().filter_map(|event| match &event.what {
             Happened::Environment(what) => Some((event, what)),
@@ -488,7 +490,7 @@ impl History {
 }
 
 impl Partition {
-    /// Whether people call it so: `orders/0`.
+    /// Whether `name`, such as `orders/0`, names this partition.
     #[must_use]
     pub fn is(&self, name: &str) -> bool {
         let parts = name.rsplit_once('/');

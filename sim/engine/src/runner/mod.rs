@@ -56,25 +56,25 @@ pub use own_checks::View;
 use own_checks::{OwnChecks, OwnWatch};
 use records::RecordTable;
 
-/// What is wanted besides the verdict.
+/// Selects what [`run`] collects in addition to the verdict.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Wanted<'a> {
-    /// The run record with its series.
+    /// Fill [`Outcome::record`], which has the time series for plots.
     pub record: bool,
-    /// Throughput, peak lag and recovery times in [`Outcome::details`]. A trial with a record has them anyway.
+    /// Add throughput, peak lag and recovery times to [`Outcome::details`]. `record` implies this.
     pub figures: bool,
-    /// With the record, the events that the trial's report shows: [`Outcome::timeline`].
+    /// Fill [`Outcome::timeline`] with the events that the report shows. It needs `record`.
     pub timeline: bool,
-    /// Every event as a line, through `tracing`.
+    /// Log every event through `tracing`.
     pub trace: bool,
-    /// What it reaches: [`Outcome::reached`].
+    /// Fill [`Outcome::reached`] with the kinds of event and the error codes that occurred.
     pub reached: bool,
-    /// The fingerprint of its real programs, even if it passes.
+    /// Fingerprint the trial's real programs even if it passes.
     pub fingerprint: bool,
     /// Gets what became of each record.
     #[doc(hidden)]
     pub records: Option<&'a OnceLock<RecordTable>>,
-    /// Shows how far the trial is, and can cut it off.
+    /// Reports the trial's progress, and lets another thread stop it.
     pub gauge: Option<&'a Gauge>,
 }
 

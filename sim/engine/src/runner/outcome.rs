@@ -40,51 +40,51 @@ pub use warning::{IdleFault, Warning};
 /// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.
 pub const OVER_BUDGET: &str = "over the fault budget";
 
-/// Everything that is known after a trial.
+/// The results of one trial.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The seed.
+    /// The seed that the trial ran with.
     pub seed: u64,
-    /// How it ended, by its checks alone.
+    /// The result of the checks alone, regardless of what the scenario expects.
     pub verdict: Verdict,
-    /// How it came out, seen from what the scenario expects.
+    /// The result relative to what the scenario expects. This decides whether the trial failed.
     pub judgement: Judgement,
-    /// What the checkers found.
+    /// The findings of all checks.
     pub findings: Findings,
     /// The faults that were planned.
     pub plan: FaultPlan,
-    /// Those of them that never took effect: which, on which nodes, and when, for people.
+    /// A description of each planned fault that never took effect, with its nodes and time.
     pub idle_faults: Vec<String>,
-    /// What a good verdict of it does not say, because it was not put to the test: a sentence each.
+    /// One sentence for each thing that the trial did not test, and that a pass therefore says nothing about.
     pub untested: Vec<String>,
     /// The same as values.
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
     /// Notes on the scenario, why sends and commits failed, and how records were compressed.
     pub details: Details,
-    /// The rolling hash of every delivered event.
+    /// A hash of all events. Equal digests mean that two runs were identical.
     pub digest: u64,
-    /// Delivered events.
+    /// The number of events that the simulator delivered.
     pub events: u64,
-    /// Simulated seconds.
+    /// The trial's length in simulated seconds.
     pub sim_seconds: f64,
-    /// Records whose send was answered ok.
+    /// The number of records that were acknowledged.
     pub records_acked: u64,
-    /// Records whose send failed for certain.
+    /// The number of records whose send failed for certain.
     pub records_failed: u64,
-    /// Records whose send ended with an unknown outcome.
+    /// The number of records whose send failed, but which may have been written.
     pub records_unknown: u64,
-    /// Records that consumers got.
+    /// The number of records that consumers received.
     pub records_consumed: u64,
-    /// What all consumer groups together did.
+    /// Totals over all consumer groups.
     pub groups: GroupTotals,
     /// The values of the scenario's measures, in their order.
     pub measures: Vec<Measured>,
-    /// How long records took.
+    /// The latencies of the trial's records.
     pub latencies: Latencies,
-    /// What it reached, if asked for; else nothing.
+    /// The kinds of event and the error codes that occurred. Empty unless `Wanted::reached` was set.
     pub reached: Reached,
-    /// Series and bands for the plots, if asked for.
+    /// The time series and fault intervals for plots. `None` unless `Wanted::record` was set.
     pub record: Option<RunRecord>,
     /// Events and the state of the cluster for the report, if asked for.
     #[doc(hidden)]
@@ -141,7 +141,7 @@ impl Outcome {
     /// Asserts that the trial came out as its scenario expects.
     ///
     /// # Panics
-    /// When it did not: the message says what was found, and the seed that finds it again.
+    /// If it did not. The message has the findings, and the seed that reproduces them.
     pub fn assert_pass(&self) -> &Outcome {
         if self.judgement.word.is_as_expected() {
             return self;

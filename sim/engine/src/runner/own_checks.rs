@@ -25,11 +25,11 @@ pub(crate) struct OwnChecks {
     invariants: Vec<(String, AtEachEvent)>,
 }
 
-/// What an invariant looks at: the newest event, and all before it.
+/// The argument of an invariant: the newest event, and the history up to it.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// Everything so far; its last event is [`View::event`]. Going through all of it at each event makes a trial's cost
-    /// quadratic: look at the newest event first.
+    /// All events so far, ending with [`View::event`]. Scanning them at every event takes quadratic time, so test the
+    /// newest event first.
     pub history: &'a History,
     /// The newest event.
     pub event: &'a Event,

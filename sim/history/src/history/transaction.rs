@@ -7,21 +7,21 @@ use broker_core::types::{GroupId, Offset, ProducerEpoch, ProducerId, TopicPartit
 
 use super::Uid;
 
-/// Names one transaction that an application began, unique in the run: they are counted from 1.
+/// The id of a transaction that an application began, unique within a trial and counted from 1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct TransactionNumber(pub NonZeroU32);
 
-/// How a transaction is to end.
+/// Whether a transaction commits or aborts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Decision {
-    /// Its records and offsets take effect.
+    /// The transaction's records and offsets take effect.
     Commit,
-    /// They do not.
+    /// The transaction's records and offsets are discarded.
     Abort,
 }
 
 impl Decision {
-    /// What a marker carries out.
+    /// The decision that a transaction marker records.
     #[must_use]
     pub fn of(marker: EndTxnMarker) -> Decision {
         if marker.committed {
@@ -42,7 +42,7 @@ pub struct Transactional {
     pub step: TransactionStep,
 }
 
-/// See [`Transactional`].
+/// A call of a transactional producer, or its result.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TransactionStep {
     /// Initialisation succeeded with this producer id and epoch, which fences all earlier producers of the id.

@@ -5,7 +5,7 @@ use super::Unit;
 /// `Variant = "id" "name", unit: "meaning";`, where only a check with a short id has a name.
 macro_rules! checks {
     ($($variant:ident = $id:literal $($name:literal)?, $unit:ident: $meaning:literal;)*) => {
-        /// A check of the catalogue. The order ranks failures, the most severe first.
+        /// One of Trial's built-in checks. They are ordered by severity, the most severe first.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
         pub enum Check { $(#[doc = $meaning] $variant,)* }
 
@@ -19,7 +19,7 @@ macro_rules! checks {
                 match self { $(Check::$variant => $id,)* }
             }
 
-            /// The name in words, if the id is not one already.
+            /// The check's readable name, if its id is a code such as `R3`.
             #[must_use]
             pub fn words(self) -> Option<&'static str> {
                 match self { $(Check::$variant => [$($name,)?].first().copied(),)* }
@@ -254,13 +254,13 @@ impl Check {
         Check::StuckCommit,
     ];
 
-    /// The name in words: `isr-member-lacks-committed`, `lost-write`.
+    /// The check's readable name: `isr-member-lacks-committed`, `lost-write`.
     #[must_use]
     pub fn name(self) -> &'static str {
         self.words().unwrap_or_else(|| self.id())
     }
 
-    /// Id and name for a reader, once if they are the same: `R3 isr-member-lacks-committed`, `lost-write`.
+    /// The id followed by the name, or just one if they are equal: `R3 isr-member-lacks-committed`, `lost-write`.
     #[must_use]
     pub fn title(self) -> String {
         match self.words() {
@@ -269,7 +269,7 @@ impl Check {
         }
     }
 
-    /// All that checks are called: each id, and each name that is not an id.
+    /// The ids and names of all checks.
     pub fn names() -> impl Iterator<Item = &'static str> + Clone {
         let names = |check: &Check| [Some(check.id()), check.words()].into_iter().flatten();
         Check::ALL.iter().flat_map(names)

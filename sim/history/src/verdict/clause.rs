@@ -271,7 +271,7 @@ clauses! {
 }
 
 impl Clause {
-    /// Allows a finding by this clause, with what is particular to the finding in front of the sentence.
+    /// Returns the ruling that this clause allows a finding. Its reason is `detail`, followed by the clause's sentence.
     #[must_use]
     pub fn with(self, detail: impl fmt::Display) -> Ruling {
         Ruling::Allowed(format!("{detail}: {self}"))

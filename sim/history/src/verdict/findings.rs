@@ -67,7 +67,7 @@ impl Count {
 }
 
 impl Findings {
-    /// How many findings of one check and kind of ruling are kept whole.
+    /// How many findings are kept in full for each check and kind of ruling. Later ones are only counted.
     pub const KEPT: u64 = 8;
 
     /// Adds a finding that counts as one.
@@ -205,19 +205,19 @@ impl Findings {
         self.total(check, Kind::Violation)
     }
 
-    /// How much `check` found that the contract allows, in its [unit](Check::unit).
+    /// The number of allowed findings of `check`, in its [unit](Check::unit).
     #[must_use]
     pub fn allowed(&self, check: Check) -> u64 {
         self.total(check, Kind::Allowed)
     }
 
-    /// Violations and allowed findings together.
+    /// The number of violations and allowed findings of `check` together.
     #[must_use]
     pub fn found(&self, check: Check) -> u64 {
         self.violations(check) + self.allowed(check)
     }
 
-    /// How much `check` could not decide, in its [unit](Check::unit).
+    /// The number of undecided findings of `check`, in its [unit](Check::unit).
     #[must_use]
     pub fn unknown(&self, check: Check) -> u64 {
         self.total(check, Kind::Unknown)

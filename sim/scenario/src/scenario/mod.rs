@@ -145,7 +145,7 @@ pub use workers::WorkerGroup;
 const YEAR_2200_MS: u64 = 7_258_118_400_000;
 
 section! {
-    /// A validated scenario: every name resolves, every topology is possible.
+    /// A validated scenario: the cluster, its clients, the faults and the expected outcome.
     pub struct Scenario is TOP {
         name: "",
         meaning: "a scenario",

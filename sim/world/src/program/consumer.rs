@@ -18,11 +18,11 @@ use super::received::ConsumerRecord;
 use super::station::{Shared, Wish};
 use crate::mark;
 
-/// A handle on a consumer.
+/// A Kafka consumer, like Java's `KafkaConsumer`.
 ///
-/// [`ConsumerClient::subscribe`] makes it a member of the group of its `group.id`; [`ConsumerClient::assign`] gives it
-/// partitions manually. Keep polling it: a member that does not poll for `max.poll.interval.ms` leaves its group.
-/// The library lives on when the handle is dropped, until its process ends; [`ConsumerClient::close`] leaves
+/// [`ConsumerClient::subscribe`] joins the group of its `group.id`, and [`ConsumerClient::assign`] assigns partitions
+/// manually. Keep polling: a member that does not poll for `max.poll.interval.ms` leaves its group. Dropping this
+/// handle does not close the consumer, which runs until its process ends. Call [`ConsumerClient::close`] to leave
 /// gracefully.
 pub struct ConsumerClient {
     shared: Shared,
@@ -38,7 +38,8 @@ pub struct GroupMetadata {
 }
 
 impl GroupMetadata {
-    /// The group alone, as before KIP-447: it then accepts the offsets of a member that it has replaced.
+    /// Drops the member's identity, as before KIP-447. The group then also accepts offsets from a member that it has
+    /// replaced.
     #[must_use]
     pub fn without_member(self) -> GroupMetadata {
         GroupMetadata {
@@ -48,22 +49,22 @@ impl GroupMetadata {
     }
 }
 
-/// What an application does when partitions come and go (Kafka `ConsumerRebalanceListener`). The rebalance waits for
-/// it, within `max.poll.interval.ms` and the group's rebalance timeout.
+/// Callbacks for partitions that are assigned or revoked (Kafka `ConsumerRebalanceListener`). The rebalance waits for
+/// them, up to `max.poll.interval.ms` and the group's rebalance timeout.
 pub trait RebalanceListener {
-    /// These are being revoked gracefully: their positions can still be committed.
+    /// Called before `partitions` are revoked, while their offsets can still be committed.
     fn revoked(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) -> impl Future<Output = ()> {
         let _ = (consumer, partitions);
         async {}
     }
 
-    /// These are gone already: somebody else may own them.
+    /// Called when `partitions` were lost without a revocation. Another member may already own them.
     fn lost(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) -> impl Future<Output = ()> {
         let _ = (consumer, partitions);
         async {}
     }
 
-    /// These have come. Every rebalance ends with this call, also if there are none.
+    /// Called at the end of every rebalance with the newly assigned partitions, even if there are none.
     fn assigned(&mut self, consumer: &mut ConsumerClient, partitions: &[TopicPartition]) -> impl Future<Output = ()> {
         let _ = (consumer, partitions);
         async {}
@@ -91,31 +92,31 @@ impl ConsumerClient {
 
     // ---- what it reads
 
-    /// Shares the partitions of these topics with the other members of its group.
+    /// Subscribes to `topics`. The consumer's group divides their partitions among its members.
     pub fn subscribe(&mut self, topics: &[&str]) {
         let topics = topics.iter().map(|topic| TopicName::from(*topic)).collect();
         self.shared.lock().clients[self.client].consuming.by_hand.clear();
         self.with(|consumer, now| consumer.subscribe(now, topics));
     }
 
-    /// Shares the partitions of the topics whose whole names match a regular expression (RE2): `consumer.subscribe_pattern("orders-.*")`.
-    /// Classic members find topics that come later with their next metadata (`metadata.max.age.ms`); in the consumer protocol the
-    /// coordinator looks for them, and a text that is no pattern ends the membership (`PollError::Group`).
+    /// Subscribes to the topics whose whole names match a regular expression (RE2), such as `orders-.*`. A classic
+    /// member finds new topics at its next metadata refresh (`metadata.max.age.ms`). With the consumer protocol, the
+    /// coordinator matches the topics, and an invalid pattern ends the membership (`PollError::Group`).
     ///
     /// # Errors
-    /// When a classic member's pattern is none.
+    /// If the pattern is invalid and the consumer uses the classic protocol.
     pub fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), InvalidPattern> {
         self.shared.lock().clients[self.client].consuming.by_hand.clear();
         self.with(|consumer, now| consumer.subscribe_pattern(now, pattern))
     }
 
-    /// Reads these partitions from now on, and no others: `consumer.assign([("orders", 0)])`.
+    /// Replaces the consumer's partitions with a manual assignment: `consumer.assign([("orders", 0)])`.
     pub fn assign<P: Into<TopicPartition>>(&mut self, partitions: impl IntoIterator<Item = P>) {
         let partitions = partitions.into_iter().map(Into::into).collect();
         self.shared.lock().assign(self.client, partitions);
     }
 
-    /// The partitions that it reads: assigned manually, or owned as a member.
+    /// The partitions that are assigned to the consumer, manually or by its group.
     #[must_use]
     pub fn assignment(&self) -> Vec<TopicPartition> {
         let mut station = self.shared.lock();
@@ -129,20 +130,21 @@ impl ConsumerClient {
 
     // ---- reading
 
-    /// The next records, at most `max.poll.records`; none if `timeout` passes without any. Rebalances happen in here,
-    /// except with `group.protocol=consumer` and without auto-commit: then partitions are revoked while the program works.
+    /// Returns up to `max.poll.records` records, or none if `timeout` passes first. Rebalances happen inside this call,
+    /// except with `group.protocol=consumer` and without auto-commit: then partitions are revoked while the program
+    /// works.
     ///
     /// As in Kafka, it also returns at once and without records when a fetch has brought only transaction markers and aborted
     /// records. An empty poll therefore does not mean that the consumer has caught up.
     ///
     /// # Errors
-    /// As Kafka's `poll` throws: a partition has no position and `auto.offset.reset` is `none`, or the group has no
-    /// place for the consumer.
+    /// Where Kafka's `poll` throws, for example if a partition has no position and `auto.offset.reset` is `none`, or if
+    /// the group has rejected the consumer.
     pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, PollError> {
         self.poll_until(&mut (), false, timeout).await
     }
 
-    /// The same, with a listener that is called on rebalances.
+    /// Like [`ConsumerClient::poll`], but calls `listener` on rebalances.
     ///
     /// # Errors
     /// As [`ConsumerClient::poll`].
@@ -212,41 +214,41 @@ impl ConsumerClient {
         }
     }
 
-    /// The next record of `partition` that is polled is the one at `offset`. This and the following do nothing for a
-    /// partition that is not assigned.
+    /// Makes the next poll read `partition` from `offset`. Seeking, pausing and resuming have no effect on a partition
+    /// that is not assigned.
     pub fn seek(&mut self, partition: &TopicPartition, offset: Offset) {
         self.wish(partition, Wish::Seek(offset));
     }
 
-    /// The next records of these that are polled are the first that there are.
+    /// Moves to the first available offset of each of `partitions`.
     pub fn seek_to_beginning(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
             self.wish(partition, Wish::BEGINNING);
         }
     }
 
-    /// The next records of these that are polled are the first that come from now on.
+    /// Moves to the end of each of `partitions`, so that polls return only new records.
     pub fn seek_to_end(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
             self.wish(partition, Wish::END);
         }
     }
 
-    /// Stops fetching these; their positions stay.
+    /// Stops fetching from `partitions`, and keeps their positions.
     pub fn pause(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
             self.wish(partition, Wish::Pause);
         }
     }
 
-    /// Fetches these again.
+    /// Resumes fetching from paused `partitions`.
     pub fn resume(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
             self.wish(partition, Wish::Resume);
         }
     }
 
-    /// The offset of the next record that is polled.
+    /// The offset of the next record that a poll will return from `partition`, if it is known.
     #[must_use]
     pub fn position(&self, partition: &TopicPartition) -> Option<Offset> {
         self.shared.lock().position(self.client, partition)
@@ -267,7 +269,8 @@ impl ConsumerClient {
 
     // ---- committing
 
-    /// What a transactional producer needs to commit this consumer's offsets. Get it anew for each transaction.
+    /// The group metadata that a transactional producer needs to commit this consumer's offsets. Call it again for each
+    /// transaction.
     ///
     /// # Panics
     /// When the consumer has no `group.id`.
@@ -280,17 +283,17 @@ impl ConsumerClient {
         }
     }
 
-    /// Commits the positions of all partitions, and waits for the end of that.
+    /// Commits the positions of all assigned partitions, and waits for the result.
     ///
     /// # Errors
-    /// With Kafka's error: REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID and the like say that
-    /// partitions have moved.
+    /// Kafka's error code. REBALANCE_IN_PROGRESS, ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID and similar errors mean that
+    /// the group has rebalanced.
     pub async fn commit(&mut self) -> Result<(), CommitError> {
         self.commit_and_wait(None).await
     }
 
-    /// Commits these positions, the next offsets to read, and waits for the end of that. As in Kafka, a partition that has
-    /// been revoked is committed too, which can overwrite the offset of its new owner.
+    /// Commits `offsets`, each the next offset to read, and waits for the result. As in Kafka, a revoked partition is
+    /// committed too, which can overwrite the offset of its new owner.
     ///
     /// # Errors
     /// As [`ConsumerClient::commit`].
@@ -353,7 +356,7 @@ impl ConsumerClient {
         self.close_with(&mut ()).await;
     }
 
-    /// The same, with a listener that is called on the last revocation.
+    /// Like [`ConsumerClient::close`], but calls `listener` for the final revocation.
     pub async fn close_with<L: RebalanceListener>(mut self, listener: &mut L) {
         if !self.has_group() {
             return;
@@ -381,8 +384,8 @@ impl ConsumerClient {
         }
     }
 
-    /// Why it cannot stay in its group, and will not come back by itself: FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED
-    /// and the like.
+    /// The fatal error that removed the consumer from its group, such as FENCED_INSTANCE_ID or GROUP_MAX_SIZE_REACHED.
+    /// The consumer does not rejoin after it.
     #[must_use]
     pub fn failure(&self) -> Option<ErrorCode> {
         self.shared.lock().clients[self.client].consuming.failure

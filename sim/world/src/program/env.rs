@@ -24,16 +24,16 @@ use super::work::Work;
 use crate::history::What;
 use crate::scaled::scaled;
 
-/// The surroundings of one run of a program: its clock, its randomness, and its ways to the cluster.
+/// A program's access to the simulation: its clock, its random numbers, and its Kafka clients.
 ///
-/// A program must get time and chance from here, or from `std`, whose clocks and random states are simulated too.
-/// Threads, sockets and files are not there: [`crate::program`] says what is guarded.
+/// Take time and randomness from here or from `std`, whose clocks and hash seeds are simulated too. Threads, sockets
+/// and files are not available; [`crate::program`] lists the restrictions.
 pub struct Env {
     /// The program's name: `<name>/<number from 1>`.
     pub name: Arc<str>,
     /// Simulated time.
     pub clock: Clock,
-    /// Randomness that the trial's seed decides. Each run of each program has a stream of its own.
+    /// Random numbers derived from the trial's seed. Each run of each program has its own stream.
     pub random: Random,
     shared: Shared,
     program: usize,
@@ -61,10 +61,10 @@ impl Env {
         }
     }
 
-    /// A new producer.
+    /// Creates a producer.
     ///
     /// # Panics
-    /// When the program has as many clients as it may have ([`super::MOST_CLIENTS`]).
+    /// If the program already has [`super::MOST_CLIENTS`] clients.
     #[must_use]
     pub fn producer(&self, config: ProducerConfig) -> ProducerClient {
         let client = self.open(|new| new.producer(&config));
@@ -72,11 +72,11 @@ impl Env {
         ProducerClient::new(self.shared.clone(), client, &config)
     }
 
-    /// A new consumer: one of a group after [`ConsumerClient::subscribe`], or one for itself after
-    /// [`ConsumerClient::assign`].
+    /// Creates a consumer. Call [`ConsumerClient::subscribe`] to join a group, or [`ConsumerClient::assign`] to read
+    /// without one.
     ///
     /// # Panics
-    /// When the program has as many clients as it may have ([`super::MOST_CLIENTS`]).
+    /// If the program already has [`super::MOST_CLIENTS`] clients.
     #[must_use]
     pub fn consumer(&self, config: ConsumerConfig) -> ConsumerClient {
         let group = config.group_id.as_deref().map(Into::into);
@@ -122,7 +122,7 @@ impl Env {
         ShareConsumerClient::new(self.shared.clone(), client, max_poll_interval)
     }
 
-    /// A client of a service of the scenario.
+    /// Creates a client of the scenario's simulated service `name`.
     ///
     /// # Panics
     /// When the scenario has no such service.
@@ -133,27 +133,27 @@ impl Env {
         ServiceClient::new(self.shared.clone(), self.head(), name, random)
     }
 
-    /// Now, by the wall clock of the program's node, as records are stamped. That clock may be wrong, drift and jump, also
-    /// back; measure with [`Clock::now`].
+    /// The current time on this node's wall clock, which also stamps records. Faults can make that clock drift, or jump
+    /// in either direction, so measure durations with [`Clock::now`].
     #[must_use]
     pub fn timestamp(&self) -> Timestamp {
         self.shared.lock().local_time(self.head()).wall
     }
 
-    /// The program begins to work on a record. Say how it ended: [`Work::done`], or [`Work::end`]. A program that dies
-    /// before that never ended it.
+    /// Tells the checks that the program starts to process `record`. Report the result with [`Work::done`] or
+    /// [`Work::end`]. If the program dies before that, the record does not count as processed.
     #[must_use = "say how the work ended"]
     pub fn process(&self, record: &ConsumerRecord) -> Work {
         self.process_again(record, 1)
     }
 
-    /// The same for an attempt at a record that failed before in this place; `attempt` counts them from 1.
+    /// Like [`Env::process`], for a retry in place of a record that has failed. `attempt` counts from 1.
     #[must_use = "say how the work ended"]
     pub fn process_again(&self, record: &ConsumerRecord, attempt: u32) -> Work {
         Work::begin(&self.shared, self.endpoints.clone(), record, attempt)
     }
 
-    /// Works for `duration`, longer while a fault slows the program.
+    /// Simulates processing that takes `duration`, or longer while a fault slows the program.
     pub async fn work(&self, duration: Duration) {
         if duration.is_zero() {
             return;
@@ -209,9 +209,9 @@ impl Env {
         .await;
     }
 
-    /// Runs `task` beside the program, in the same process: it dies with it, and if it panics the process dies. The
-    /// result can be awaited, or dropped. What it says through `tracing` carries the program's name and the time, which
-    /// tasks of the executor's own `spawn` lack.
+    /// Spawns `task` in the program's process. The task dies with the process, and a panic in it kills the process. The
+    /// returned future may be awaited or dropped. Unlike with the executor's own `spawn`, the task's `tracing` events
+    /// carry the program's name and the time.
     pub fn spawn<F: Future + 'static>(&self, task: F) -> impl Future<Output = F::Output> + use<F>
     where
         F::Output: 'static,

@@ -1,12 +1,11 @@
 //! Programs: the code that produces and consumes.
 //!
-//! A program is an ordinary async task on a node of its own. It talks to the cluster through handles that
-//! read like the client libraries people know ([`ProducerClient`], [`ConsumerClient`]), sleeps on the
-//! simulated [`Clock`], and draws from its own [`Random`]. When its process is killed it ends at the await
-//! where it stands, and starts from the beginning when the process is restarted.
+//! A program is an ordinary async task on its own simulated node. It talks to the cluster through clients that resemble
+//! Kafka's ([`ProducerClient`], [`ConsumerClient`]), sleeps on the simulated [`Clock`], and draws from its own
+//! [`Random`]. When its process is killed, it stops at its current `await`. A restart runs it from the beginning.
 //!
 //! # What is guarded
-//! A trial must be decided by its seed alone. Every trial runs on a thread that has done nothing before; inside of it:
+//! A trial must depend only on its seed. Every trial runs on a new thread, on which the following holds:
 //!
 //! | what a program uses | what it gets |
 //! |---|---|
@@ -18,15 +17,16 @@
 //! | `tokio::time` and `tokio::spawn` of the real tokio | panic: they need its runtime |
 //! | tasks (`tokio::spawn` of madsim-tokio, [`Env::spawn`]), `tokio::sync`, `futures`, `select!` | work, and die with the program's node |
 //!
-//! What a program and the tasks of [`Env::spawn`] say through `tracing` comes in a span `program` with the fields `node`
+//! `tracing` events of a program, and of its tasks from [`Env::spawn`], are in a span `program` with the fields `node`
 //! (`checkout/1`) and `time` (since the trial began).
 //!
-//! The refusals and `getrandom` 0.2 are there on Linux only. What cannot be guarded, and shows itself in
-//! `Trial::verify` at best: statics, addresses, ids of threads and of madsim's tasks; the
-//! order in which `select!` without `biased;` looks at its branches (tokio and futures count its users in a static); `hashbrown`'s
-//! own hasher (`foldhash` mixes in addresses); `ahash` if the process used it before its first trial; environment variables;
-//! metadata of files; descriptors opened before the trial; raw system calls (`rustix`); threads of a pool that ran before.
-//! `std::thread::sleep` and other blocking calls stop the whole trial, whose clock is stopped meanwhile.
+//! Calls are refused, and `getrandom` 0.2 is seeded, only on Linux. Trial cannot control the following, although
+//! `Trial::verify` may detect them: statics; addresses; ids of threads and of madsim's tasks; the order in which
+//! `select!` without `biased;` polls its branches (tokio and futures seed it from a static counter); `hashbrown`'s
+//! default hasher (`foldhash` mixes in addresses); `ahash` if the process used it before its first trial; environment
+//! variables; file metadata; descriptors opened before the trial; raw system calls (`rustix`); and threads of a pool
+//! that already ran. `std::thread::sleep` and other blocking calls block the whole trial, and simulated time does not
+//! advance meanwhile.
 
 // In layers: `cast`, who plays → `workers`, `own`, `driver` → `env` and the handles that programs call → `station`, what they
 // share with the world → `client`, the libraries, and below these what programs name: partitions, records, outcomes.

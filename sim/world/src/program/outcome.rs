@@ -6,27 +6,27 @@ use broker_core::types::Offset;
 
 use super::partition::TopicPartition;
 
-/// Where a record went.
+/// The partition and offset of an acknowledged record.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub struct RecordMetadata {
-    /// Its partition.
+    /// The partition that the record was sent to.
     pub partition: TopicPartition,
-    /// Its offset, if the ack has one.
+    /// The record's offset, if the acknowledgement has one. With `acks=0` it does not.
     pub offset: Option<Offset>,
 }
 
-/// Why a record was not sent, or not for certain.
+/// The error of a failed send. After some errors, the record may still have been written.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum SendError {
-    /// The producer did not take it.
+    /// The producer rejected the record before queueing it.
     #[error("the record was not taken: {0}")]
     Refused(#[from] SendRefused),
-    /// The producer took it, and gave it up.
+    /// The producer queued the record, but gave up on delivering it.
     #[error("the send failed with {:?}", .0.error)]
     Failed(SendFailed),
 }
 
-/// Why a commit failed, by Kafka's error. The position may have been stored if the error can be tried again.
+/// The error of a failed commit, as Kafka's error code. After a retriable error, the offset may still have been stored.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 #[error("the commit failed with {0:?}")]
 pub struct CommitError(pub ErrorCode);
@@ -36,7 +36,7 @@ pub struct CommitError(pub ErrorCode);
 #[error("acknowledgements for {partition} failed with {}", crate::words::error_name(*error))]
 #[non_exhaustive]
 pub struct AcknowledgeError {
-    /// The partition.
+    /// The partition of the records.
     pub partition: TopicPartition,
     /// The offsets of the records.
     pub offsets: Vec<Offset>,
@@ -44,39 +44,39 @@ pub struct AcknowledgeError {
     pub error: ErrorCode,
 }
 
-/// Why a poll ended without records, by Kafka's exceptions. Unless its group has failed the consumer goes on: the
-/// partition is stalled until a seek, and the next poll reads the others.
+/// The error of a failed poll, matching Kafka's exceptions. Except after [`PollError::Group`], the consumer remains
+/// usable: a partition without a valid position stalls until a seek, and the next poll reads the others.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
 pub enum PollError {
     /// No position, and `auto.offset.reset=none` (NoOffsetForPartitionException).
     #[error("{partition} has no committed offset and auto.offset.reset=none: seek to a position")]
     NoOffset {
-        /// The partition.
+        /// The partition without a position.
         partition: TopicPartition,
     },
     /// The position is out of range, and `auto.offset.reset=none` (OffsetOutOfRangeException).
     #[error("position {position} of {partition} is out of range and auto.offset.reset=none: seek to a position")]
     OffsetOutOfRange {
-        /// The partition.
+        /// The partition whose position is out of range.
         partition: TopicPartition,
-        /// The position.
+        /// The offset that the consumer tried to fetch.
         position: Offset,
     },
     /// A broker returned an error that the consumer does not hide, such as CORRUPT_MESSAGE. The next poll tries again.
     #[error("a broker returned {}", crate::words::error_name(*.0))]
     Broker(ErrorCode),
-    /// The log was cut below the position, and `auto.offset.reset=none` (LogTruncationException).
+    /// The log was truncated below the position, and `auto.offset.reset=none` (LogTruncationException).
     #[error("{partition} was truncated below position {position} and auto.offset.reset=none: seek to a position")]
     LogTruncated {
-        /// The partition.
+        /// The partition whose log was truncated.
         partition: TopicPartition,
-        /// The position.
+        /// The consumer's position when it detected the truncation.
         position: Offset,
-        /// Where the logs part, if known.
+        /// The first offset at which the log differs from what the consumer read, if known.
         diverging: Option<Offset>,
     },
-    /// It cannot stay in its group, and will not come back by itself: FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED and
-    /// the like. Every further poll ends so.
+    /// The group rejected the consumer with a fatal error, such as FENCED_INSTANCE_ID or GROUP_MAX_SIZE_REACHED. Every
+    /// later poll fails in the same way.
     #[error("the consumer cannot join its group: {}", crate::words::error_name(*.0))]
     Group(ErrorCode),
 }

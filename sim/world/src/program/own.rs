@@ -30,14 +30,14 @@ pub struct OwnProgram {
     pub main: Main,
 }
 
-/// How many of a program run, and from when on.
+/// How many instances of a program run, and when they start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Instances {
-    /// How many.
+    /// The number of instances.
     pub count: u32,
-    /// When the first starts; none starts before the scenario's topics exist.
+    /// The start time of the first instance. No instance starts before the scenario's topics exist.
     pub start: Duration,
-    /// The time between the starts of two of them.
+    /// The delay between the starts of consecutive instances.
     pub stagger: Duration,
 }
 
@@ -53,7 +53,7 @@ impl Default for Instances {
 }
 
 impl Instances {
-    /// So many, from the beginning.
+    /// `count` instances that all start at the beginning of the trial.
     #[must_use]
     pub fn of(count: u32) -> Instances {
         Instances {

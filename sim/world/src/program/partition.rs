@@ -7,9 +7,9 @@ use broker_core::types::{PartitionIndex, TopicName};
 /// A partition of a topic, by name: `orders/0`. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicPartition {
-    /// The topic.
+    /// The topic's name.
     pub topic: TopicName,
-    /// Which of its partitions.
+    /// The partition's index in its topic, from 0.
     pub partition: PartitionIndex,
 }
 

@@ -19,7 +19,7 @@ use super::work::Work;
 use crate::history::{Transformed, Uid, What};
 use crate::mark;
 
-/// A handle on a producer. Clones share it.
+/// A Kafka producer, like Java's `KafkaProducer`. Clones share the same producer.
 #[derive(Clone)]
 pub struct ProducerClient {
     pub(super) shared: Shared,
@@ -30,9 +30,9 @@ pub struct ProducerClient {
 
 /// A record to send.
 ///
-/// On the wire its value is a uid of eight bytes, by which the trial follows it, and then the payload; a tombstone has the
-/// uid in a header. A consumer of the record sees neither: [`super::ConsumerRecord::payload`] gives the payload back, and
-/// [`super::ConsumerRecord::headers`] the headers.
+/// Trial tracks a record by an eight-byte id, which precedes the payload on the wire. A tombstone carries the id in a
+/// header instead. Consumers do not see the id: [`super::ConsumerRecord::payload`] and
+/// [`super::ConsumerRecord::headers`] return what you set here.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ProducerRecord {
     topic: TopicName,
@@ -47,7 +47,7 @@ pub struct ProducerRecord {
 }
 
 impl ProducerRecord {
-    /// A record for this topic, without key and payload.
+    /// Creates a record for `topic`, without a key or a payload.
     #[must_use]
     pub fn to(topic: impl AsRef<str>) -> ProducerRecord {
         ProducerRecord {
@@ -70,7 +70,7 @@ impl ProducerRecord {
         }
     }
 
-    /// With this key. Records of one key go to one partition.
+    /// Sets the key. By default, records with the same key go to the same partition.
     #[must_use]
     pub fn key(self, key: impl AsRef<[u8]>) -> ProducerRecord {
         ProducerRecord {
@@ -79,7 +79,7 @@ impl ProducerRecord {
         }
     }
 
-    /// With this payload.
+    /// Sets the payload, which consumers get as the record's value.
     #[must_use]
     pub fn payload(self, payload: impl AsRef<[u8]>) -> ProducerRecord {
         ProducerRecord {
@@ -88,16 +88,16 @@ impl ProducerRecord {
         }
     }
 
-    /// Without a value: in a compacted topic it deletes its key.
+    /// Makes the record a tombstone: it has no value, and deletes its key from a compacted topic.
     #[must_use]
     pub fn tombstone(self) -> ProducerRecord {
         ProducerRecord { payload: None, ..self }
     }
 
-    /// With one more header.
+    /// Adds a header.
     ///
     /// # Panics
-    /// When it has a name by which the trial marks records: `trial.uid` or `trial.probe`.
+    /// If `key` is reserved by Trial: `trial.uid` or `trial.probe`.
     #[must_use]
     pub fn header(mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> ProducerRecord {
         let key = key.as_ref();
@@ -113,8 +113,8 @@ impl ProducerRecord {
         self
     }
 
-    /// With this timestamp, in milliseconds since the Unix epoch ([`super::Env::timestamp`] is now). Without one it gets
-    /// the time of the send, by the wall clock of the program's node.
+    /// Sets the timestamp, in milliseconds since the Unix epoch. The default is the time of the send on the node's wall
+    /// clock ([`super::Env::timestamp`]).
     #[must_use]
     pub fn timestamp(self, timestamp: Timestamp) -> ProducerRecord {
         ProducerRecord {
@@ -123,7 +123,7 @@ impl ProducerRecord {
         }
     }
 
-    /// For this partition, whatever its key.
+    /// Sends the record to `partition`, regardless of its key.
     #[must_use]
     pub fn partition(self, partition: PartitionIndex) -> ProducerRecord {
         ProducerRecord {
@@ -132,8 +132,8 @@ impl ProducerRecord {
         }
     }
 
-    /// As the output of the record that `work` is about. The checks then require that the group makes one output of each input:
-    /// exactly one if it commits its offsets in transactions, and otherwise at least one.
+    /// Marks the record as the output for the input of `work`. The checks then require an output for each input of the
+    /// group: exactly one if it commits its offsets in transactions, and otherwise at least one.
     ///
     /// # Panics
     /// When that record was read by a consumer without `group.id`.
@@ -171,8 +171,8 @@ impl ProducerClient {
         }
     }
 
-    /// Sends a record. It is enqueued by this call if the buffer has room, else when the returned future finds room;
-    /// awaiting the future waits for the end of the send.
+    /// Sends a record. If the buffer has room, this call enqueues it; otherwise the returned future does, once there is
+    /// room. The future resolves when the send has succeeded or failed.
     pub fn send(&self, record: ProducerRecord) -> Delivery {
         let mut station = self.shared.lock();
         let uid = station.next_uid();
@@ -200,7 +200,7 @@ impl ProducerClient {
         delivery
     }
 
-    /// Sends everything that lingers and waits until all sends have ended.
+    /// Sends all buffered records without lingering, and waits until every send has succeeded or failed.
     pub async fn flush(&self) {
         let mut began = false;
         std::future::poll_fn(|context| {
@@ -218,7 +218,7 @@ impl ProducerClient {
         .await;
     }
 
-    /// How many sends have not ended.
+    /// The number of sends that have neither succeeded nor failed yet.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.shared.lock().clients[self.client].open_sends()
@@ -245,16 +245,16 @@ enum DeliveryState {
 }
 
 impl Delivery {
-    /// The record's name in the history.
+    /// The record's id in the trial's history.
     #[must_use]
     pub fn uid(&self) -> Uid {
         self.uid
     }
 
-    /// Waits until the producer has taken the record.
+    /// Waits until the record is in the producer's buffer.
     ///
     /// # Errors
-    /// When it never will.
+    /// If the producer rejects the record.
     pub async fn enqueued(&mut self) -> Result<(), SendError> {
         std::future::poll_fn(|context| self.poll_enqueued(context)).await
     }

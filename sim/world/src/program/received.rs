@@ -11,10 +11,10 @@ use super::partition::TopicPartition;
 use crate::history::{PolledRecord, Uid, fingerprint};
 use crate::mark;
 
-/// A record as the application gets it.
+/// A record that a poll returned.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ConsumerRecord {
-    /// Where from.
+    /// The partition that the record was read from.
     pub partition: TopicPartition,
     /// The epoch of the leader that appended it.
     pub leader_epoch: LeaderEpoch,
@@ -53,13 +53,13 @@ impl ConsumerRecord {
         self.acquired.map(|(_, count)| count)
     }
 
-    /// The name of its topic.
+    /// The name of the record's topic.
     #[must_use]
     pub fn topic(&self) -> &str {
         &self.partition.topic.0
     }
 
-    /// Its offset.
+    /// The record's offset in its partition.
     #[must_use]
     pub fn offset(&self) -> Offset {
         self.record.offset
@@ -71,20 +71,20 @@ impl ConsumerRecord {
         self.record.timestamp
     }
 
-    /// Who stamped it.
+    /// Whether the producer or the broker set the timestamp.
     #[must_use]
     pub fn timestamp_type(&self) -> TimestampType {
         self.timestamp_type
     }
 
-    /// Its key.
+    /// The record's key, if it has one.
     #[must_use]
     pub fn key(&self) -> Option<&[u8]> {
         self.record.key.as_deref()
     }
 
-    /// What its sender gave as the payload ([`super::ProducerRecord::payload`]): the value behind the record's uid. Empty
-    /// for a tombstone ([`ConsumerRecord::is_tombstone`]).
+    /// The payload that the sender set with [`super::ProducerRecord::payload`]. It is empty for a tombstone
+    /// ([`ConsumerRecord::is_tombstone`]).
     #[must_use]
     pub fn payload(&self) -> &[u8] {
         let value = self.record.value.as_deref();
@@ -110,7 +110,7 @@ impl ConsumerRecord {
         headers.find(|header| header.key == key.as_ref())?.value.as_deref()
     }
 
-    /// Its name in the history.
+    /// The record's id in the trial's history, if it has one.
     #[must_use]
     pub fn uid(&self) -> Option<Uid> {
         mark::uid_of(self.record.value.as_deref(), &self.record.headers)

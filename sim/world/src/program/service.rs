@@ -11,7 +11,7 @@ use super::station::Shared;
 use crate::history::{ServiceCalled, SimTime, What};
 use crate::scaled::exponential;
 
-/// A client of a service.
+/// A client of one of the scenario's simulated services.
 pub struct ServiceClient {
     shared: Shared,
     /// The endpoint whose history has the calls.
@@ -20,7 +20,7 @@ pub struct ServiceClient {
     random: Random,
 }
 
-/// A call of a service failed, as far as its caller knows: it may have taken effect.
+/// The error of a failed service call. The call may still have taken effect.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the service {0} did not answer that it had succeeded")]
 pub struct ServiceError(pub Arc<str>);
@@ -39,11 +39,11 @@ impl ServiceClient {
         }
     }
 
-    /// Calls the service about a record. It takes the service's latency, exponentially distributed, after any wait for
-    /// its capacity.
+    /// Calls the service for `record`. The call waits for free capacity, and then takes the service's latency, which is
+    /// exponentially distributed.
     ///
     /// # Errors
-    /// When the service fails, or its answer is lost: then the call took effect all the same.
+    /// If the service fails, or if its response is lost. In the second case, the call has taken effect.
     pub async fn call(&mut self, record: &ConsumerRecord) -> Result<(), ServiceError> {
         let spec = self.spec();
         let latency = exponential(spec.latency.as_nanos() as f64, &mut self.random);

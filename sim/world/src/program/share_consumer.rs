@@ -104,7 +104,7 @@ impl ShareConsumerClient {
         self.acknowledge(record, AcknowledgeType::Release)
     }
 
-    /// Gives a record up for good. It goes to the group's dead-letter topic, if there is one.
+    /// Rejects a record, so that it is not delivered again. It goes to the group's dead-letter topic, if there is one.
     ///
     /// # Errors
     /// As [`ShareConsumerClient::accept`].
@@ -128,7 +128,7 @@ impl ShareConsumerClient {
             .acknowledge(record.partition_id(), record.offset(), kind)
     }
 
-    /// Sends the acknowledgements so far, and waits for their end.
+    /// Sends the pending acknowledgements, and waits for the result.
     ///
     /// # Errors
     /// With the first error of any partition. [`ShareConsumerClient::take_failures`] has the records.
@@ -141,7 +141,7 @@ impl ShareConsumerClient {
         }
     }
 
-    /// Sends the acknowledgements so far without waiting.
+    /// Sends the pending acknowledgements without waiting.
     pub fn commit_async(&mut self) {
         self.call(ShareConsumer::commit_async);
     }

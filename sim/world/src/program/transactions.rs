@@ -33,7 +33,8 @@ impl ProducerClient {
         self.shared.lock().begin_transaction(self.client)
     }
 
-    /// Has these positions of a consumer, the next offsets to read, committed if and when the transaction commits.
+    /// Adds a consumer's offsets, each the next offset to read, to the transaction. They are committed only if it
+    /// commits.
     ///
     /// # Errors
     /// [`TransactionError::Abortable`] with ILLEGAL_GENERATION or UNKNOWN_MEMBER_ID if the group has rebalanced without the

@@ -7,7 +7,8 @@ use super::received::ConsumerRecord;
 use super::station::Shared;
 use crate::history::{ProcessEnded, ProcessOutcome, Processing, ShareEvent, ShareStep, What};
 
-/// The work on one record, from [`super::Env::process`] to [`Work::done`] or [`Work::end`].
+/// One attempt to process a record. It begins with [`super::Env::process`], and ends with [`Work::done`] or
+/// [`Work::end`].
 #[must_use = "say how the work ended"]
 pub struct Work {
     shared: Shared,
@@ -53,12 +54,12 @@ impl Work {
         }
     }
 
-    /// The record is processed.
+    /// Reports that the record was processed successfully.
     pub fn done(self) {
         self.end(ProcessOutcome::Processed);
     }
 
-    /// The work ended like this.
+    /// Ends the attempt with `outcome`, such as a retry or a dead letter.
     pub fn end(self, outcome: ProcessOutcome) {
         let processing = self.processing;
         let ended = ProcessEnded { processing, outcome };
@@ -72,7 +73,7 @@ impl Work {
         self.shared.lock().write(self.client, what);
     }
 
-    /// Which attempt at the record it is, through all topics that it passed, from 1.
+    /// The number of this attempt, from 1. The count continues across retry topics.
     #[must_use]
     pub fn attempt(&self) -> u32 {
         self.processing.attempt

@@ -10,19 +10,19 @@ use crate::history::SimTime;
 use crate::scenario::{Expectation, Scenario};
 use crate::verdict::{Check, Finding, Findings, Ruling, Word};
 
-/// How a trial ended, by its checks alone.
+/// The result of a trial's checks, regardless of what its scenario expects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Verdict {
     /// No check was violated.
     Pass,
-    /// Some check was; this is the signature of the earliest violation.
+    /// At least one check was violated.
     Violation {
-        /// Check and shape.
+        /// The [signature](crate::verdict::Finding::signature) of the earliest violation.
         signature: String,
     },
-    /// The trial could not be judged, for this reason (a limit, mostly).
+    /// The trial could not be judged, usually because it hit a limit.
     Inconclusive {
-        /// Why.
+        /// What prevented a verdict.
         reason: String,
     },
 }
@@ -52,12 +52,13 @@ pub(super) fn earliness(finding: &Finding) -> (SimTime, u64, Check) {
     (finding.at.time, finding.at.step, finding.check)
 }
 
-/// How a trial came out, seen from what its scenario expects. Table, plots, record and `--json` all say this word.
+/// The result of a trial relative to what its scenario expects.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Judgement {
-    /// In one word.
+    /// The verdict, as `--json` and stored results have it.
     pub word: Word,
-    /// Check and shape of the earliest finding that decides the word, or why there is no verdict: equal for failures of one cause.
+    /// The signature of the earliest finding that decides the verdict, or the reason that there is no verdict. Failures
+    /// with the same cause have the same signature.
     pub signature: Option<String>,
     /// The signature as a value.
     #[doc(hidden)]
