@@ -177,7 +177,7 @@ pub(super) fn read(value: &Value<'_>) -> Option<Target> {
 }
 
 fn read_text(value: &Value<'_>) -> Option<Target> {
-    let text = value.text()?;
+    let text = value.text_such_as("name a target, such as `\"broker 1\"` or `\"leader of orders/0\"`")?;
     let target = parse(text);
     if target.is_none() {
         let hint = match text.split_once(' ').map_or(text, |(first, _)| first) {

@@ -7,6 +7,7 @@ use super::{TOP, keys};
 use crate::toml_file::dotted::join_keys;
 use crate::toml_file::edit::Edit;
 use crate::toml_file::error::Problem;
+use crate::toml_file::hints::syntax_error;
 use crate::toml_file::overlay::overlay;
 use crate::toml_file::sources::Sources;
 
@@ -16,11 +17,7 @@ pub(super) fn document(sources: &Sources) -> Result<DeTable<'_>, Vec<Problem>> {
     for (depth, text) in sources.texts().take(sources.file_count()).enumerate().rev() {
         // A date or a number that no table of TOML holds is found by the parser as well as wrong brackets.
         let (document, errors) = DeTable::parse_recoverable(text);
-        problems.extend(
-            errors
-                .into_iter()
-                .map(|error| Problem::new(error.span().unwrap_or(0..0), error.message().trim().replace('\n', ", "))),
-        );
+        problems.extend(errors.iter().map(|error| syntax_error(error, text)));
         let mut document = document.into_inner();
         resolve_aliases(&mut document, &mut problems);
         join_keys(&mut document, &TOP, &mut problems);

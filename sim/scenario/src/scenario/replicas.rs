@@ -17,6 +17,12 @@ pub(super) fn binding(cluster: &Cluster) -> Binding<'_, Vec<Vec<u32>>> {
 }
 
 fn read(value: &Value<'_>, cluster: &Cluster) -> Option<Vec<Vec<u32>>> {
+    if !value.is_list() {
+        return value.reject(
+            "`replicas` lists the brokers of each partition, such as `[[1, 2], [2, 3]]`",
+            "the number of replicas is `replication_factor`",
+        );
+    }
     let brokers = cluster.initial_ids();
     let mut partitions: Vec<Vec<u32>> = Vec::new();
     for item in value.list()? {

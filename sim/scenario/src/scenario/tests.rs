@@ -2,6 +2,7 @@
 
 mod authorizer;
 mod cases;
+mod hints;
 mod lint;
 mod notes;
 mod plans;

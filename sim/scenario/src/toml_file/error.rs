@@ -5,80 +5,81 @@ use std::borrow::Cow;
 
 use reports::escape::terminal;
 
+use super::hints::missing_path;
 use super::sources::Sources;
 
-/// No scenario came out of a path. All but [`ScenarioError::NothingThere`] are errors of use.
+/// The error of loading a scenario. All variants but [`ScenarioError::NothingThere`] are usage errors.
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
     /// The path does not exist.
     #[error("{path} does not exist")]
     Missing {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
     },
     /// The path is neither a file nor a folder.
     #[error("{path} is neither a file nor a folder")]
     NotAFile {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
     },
     /// A folder where one file is needed.
     #[error("{path} is a folder, not a scenario file")]
     IsAFolder {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
     },
     /// A folder holds no scenario file.
     #[error("{path} holds no scenario")]
     NothingThere {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
     },
-    /// The file system refused.
+    /// The file or folder could not be read.
     #[error("{path} cannot be read: {cause}")]
     Unreadable {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
-        /// Why.
+        /// The reason, usually from the operating system.
         cause: String,
     },
     /// The file is larger than any scenario.
     #[error("{path} has {bytes} bytes; a scenario file has at most {limit}")]
     TooLarge {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
-        /// Its size.
+        /// The file's size in bytes.
         bytes: u64,
-        /// The most that is read.
+        /// The largest accepted size in bytes.
         limit: u64,
     },
-    /// The file is no text.
+    /// The file is not valid UTF-8.
     #[error("{path} is not UTF-8: the byte at offset {offset} belongs to no character")]
     NotUtf8 {
-        /// The path.
+        /// The path, as the user gave it.
         path: String,
-        /// Where the first bad byte stands, from 0.
+        /// The offset of the first invalid byte.
         offset: usize,
     },
-    /// Two files would have one name, and one folder for their results.
+    /// Two files have the same scenario name, so their results would share a folder.
     #[error("two scenarios are called `{name}`: {first} and {second}")]
     SameName {
-        /// The name.
+        /// The scenario's name.
         name: String,
-        /// One file.
+        /// The path of the first file.
         first: String,
-        /// The other.
+        /// The path of the second file.
         second: String,
     },
     /// No built-in scenario has this name.
     #[error("no shipped scenario or folder of them is called `{name}`")]
     NotShipped {
-        /// The name.
+        /// The scenario's name.
         name: String,
-        /// What was probably meant.
+        /// The most similar name of a built-in scenario, if one is close.
         nearest: Option<&'static str>,
     },
-    /// The file was read, but it does not say a possible scenario.
+    /// The file was read, but is not a valid scenario.
     #[error("{} has {} {}", sources.path(), problems.len(), if problems.len() == 1 { "problem" } else { "problems" })]
     Invalid {
         /// The file, with those that it includes.
@@ -122,7 +123,8 @@ impl Problem {
 const SHOWN: usize = 20;
 
 impl ScenarioError {
-    /// The error for a person: each problem with file, line, column, excerpt and hint. `fancy` is for terminals.
+    /// Formats the error with the file, line, column, excerpt and hint of each problem. `fancy` adds colours for a
+    /// terminal.
     #[must_use]
     pub fn render(&self, fancy: bool) -> String {
         if let ScenarioError::Invalid { sources, problems } = self {
@@ -141,7 +143,7 @@ impl ScenarioError {
                 let meant = nearest.map_or(String::new(), |name| format!("did you mean `{name}`? "));
                 return Some(format!("{meant}`trial list --shipped` shows all").into());
             }
-            ScenarioError::Missing { .. } => Some("give a scenario file, or a folder of them such as `scenarios`"),
+            ScenarioError::Missing { path } => return Some(missing_path(path).into()),
             ScenarioError::IsAFolder { .. } => {
                 Some("give one file of it; `trial run` and `trial lint` take folders too")
             }

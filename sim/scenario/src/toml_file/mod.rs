@@ -8,6 +8,7 @@ pub mod draws;
 pub(crate) mod edit;
 pub mod error;
 mod excerpt;
+pub(crate) mod hints;
 pub mod interpret;
 pub mod kafka_keys;
 pub mod keys;

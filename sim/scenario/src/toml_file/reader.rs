@@ -7,7 +7,7 @@
 mod settings;
 mod value;
 
-use core::cell::RefCell;
+use core::cell::{OnceCell, RefCell};
 use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use toml::de::{DeTable, DeValue};
 
 use super::error::Problem;
+use super::hints::unknown_key;
 use super::keys::{self, Key, Rule, Section, Type};
-use crate::nearest::did_you_mean;
 
 /// Where each key of a file stands, by its path: `topics.0.config`.
 pub type Marks = BTreeMap<String, Range<usize>>;
@@ -29,6 +29,8 @@ pub const LONGEST: Duration = Duration::from_secs(365 * 24 * 3600);
 pub struct Notes {
     problems: RefCell<Vec<Problem>>,
     marks: RefCell<Marks>,
+    /// The section of the first table that was read. Hints search it for the place of a misplaced key.
+    top: OnceCell<&'static Section>,
 }
 
 impl Notes {
@@ -102,8 +104,9 @@ impl<'a> Table<'a> {
         span: Range<usize>,
     ) -> Table<'a> {
         let mut has_unknown_key = false;
-        for name in entries.keys().filter(|name| section.key(name.get_ref()).is_none()) {
-            notes.problem(unknown_key(name.get_ref(), name.span(), section));
+        let top = notes.top.get_or_init(|| section);
+        for (name, value) in entries.iter().filter(|(name, _)| section.key(name.get_ref()).is_none()) {
+            notes.problem(unknown_key(name.get_ref(), value.get_ref(), name.span(), section, top));
             has_unknown_key = true;
         }
         Table {
@@ -280,41 +283,4 @@ fn join(path: &str, name: &str) -> String {
     } else {
         format!("{path}.{name}")
     }
-}
-
-fn unknown_key(name: &str, span: Range<usize>, section: &'static Section) -> Problem {
-    let place = if section.name.is_empty() {
-        "a scenario".to_owned()
-    } else {
-        format!("`{}`", section.name)
-    };
-    let known = section.keys.iter().map(|key| key.name);
-    for rule in section.rules {
-        let Rule::Refused(keys) = rule else { continue };
-        if let Some((_, message, hint)) = keys.iter().find(|(key, ..)| *key == name) {
-            return Problem::new(span, *message).hint(*hint);
-        }
-    }
-    let is_planned = |rule: &Rule| matches!(rule, Rule::Planned(keys) if keys.contains(&name));
-    if section.rules.iter().any(is_planned) {
-        let problem = Problem::new(
-            span,
-            format!("`{name}` in {place} is planned, Trial does not model it yet"),
-        );
-        return problem.hint(format!("what there is: {}", known.collect::<Vec<_>>().join(", ")));
-    }
-    let has_setting = |key: &&Key| {
-        let table = key.takes.settings().map(|table| super::settings::section(table.kind));
-        table.is_some_and(|table| table.settings.iter().any(|setting| setting.key == name))
-    };
-    if let Some(config) = section.keys.iter().find(has_setting) {
-        let problem = Problem::new(
-            span,
-            format!("`{name}` is one of Kafka's settings, not a key of {place}"),
-        );
-        return problem.hint(format!("write `{} = {{ \"{name}\" = … }}`", config.name));
-    }
-    let all = known.clone().collect::<Vec<_>>().join(", ");
-    let hint = did_you_mean(name, known, &format!("known keys: {all}"));
-    Problem::new(span, format!("unknown key `{name}` in {place}")).hint(hint)
 }

@@ -71,3 +71,17 @@ fn a_wrong_name_is_reported_with_the_nearest() {
     let error = load_one(&PathBuf::from("shipped:groups")).expect_err("a folder");
     assert!(error.render(false).contains("is a folder"), "{error}");
 }
+
+#[test]
+fn a_missing_path_is_told_its_prefix_or_its_extension() {
+    for (path, hint) in [
+        ("tour", "`shipped:tour`?"),
+        ("tour/05-hot-key.toml", "`shipped:tour/05-hot-key`?"),
+        ("05-hot-key", "`shipped:tour/05-hot-key`?"),
+        ("orders", "such as `orders.toml`"),
+        ("tour.toml", "give a scenario file"),
+    ] {
+        let said = find(&[PathBuf::from(path)]).expect_err(path).render(false);
+        assert!(said.contains(hint), "{said}");
+    }
+}

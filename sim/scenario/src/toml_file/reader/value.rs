@@ -51,7 +51,13 @@ impl<'a> Value<'a> {
                 self.path.clone(),
                 self.span.clone(),
             )),
-            _ => self.wrong("a table", &format!("`{{ … }}` or `[{}]`", self.path)),
+            DeValue::String(name) if section.key("name").is_some() => {
+                self.wrong("a table", &format!("write `{{ name = {name:?} }}`"))
+            }
+            _ if self.path.ends_with(self.name()) => {
+                self.wrong("a table", &format!("`{{ … }}` or `[{}]`", section.name))
+            }
+            _ => self.wrong("a table", &format!("`{{ … }}` or `[[{}]]`", section.name)),
         }
     }
 
@@ -84,7 +90,12 @@ impl<'a> Value<'a> {
     #[must_use]
     pub fn list(&self) -> Option<Vec<Value<'a>>> {
         let DeValue::Array(items) = self.value else {
-            return self.wrong("a list", "put it into brackets: `[…]`");
+            return match self.takes.items() {
+                Some(Type::List(_) | Type::NonEmpty(_)) => {
+                    self.wrong("a list", "it takes a list of lists: `[[…], […]]`")
+                }
+                _ => self.wrong("a list", "put it into brackets: `[…]`"),
+            };
         };
         let takes = self.of_type(Type::items);
         let item = |(index, item): (usize, &'a Spanned<DeValue<'a>>)| {
