@@ -165,7 +165,7 @@ pub fn main_with(runner: Runner) -> ExitCode {
             Ok(()) => Exit::AsExpected,
             Err(_) => Exit::Internal,
         },
-        Verb::Explain { name } => explain::explain(name),
+        Verb::Explain { name } => explain::explain(&name.join(" ")),
         Verb::Doctor { json } => doctor::doctor(*json),
         Verb::Schema => catalogue::schema(),
         Verb::Quirks(args) => quirks::quirks(args, &host),

@@ -29,13 +29,15 @@ pub const NAMES: [&str; 15] = [
     "schema",
 ];
 
-/// What is said of `name`; nothing if it is none of ours.
+/// The table of verdicts, if `name` is one of them or asks for them.
+pub fn verdict(name: &str) -> Option<String> {
+    let is_word = Word::ALL.iter().any(|(word, _)| word.as_str() == name);
+    (is_word || matches!(name, "verdict" | "verdicts")).then(verdicts)
+}
+
+/// The other topics that `name` asks for.
 pub fn of(name: &str) -> Vec<String> {
     let mut texts = Vec::new();
-    let is_word = Word::ALL.iter().any(|(word, _)| word.as_str() == name);
-    if is_word || matches!(name, "verdict" | "verdicts") {
-        texts.push(verdicts());
-    }
     let is_quantity = Quantity::ALL.iter().any(|(_, quantity, ..)| *quantity == name);
     if is_quantity || matches!(name, "measure" | "measures") {
         texts.push(measures());

@@ -107,7 +107,8 @@ fn list_explain_and_lint(place: &Place) {
     insta::assert_snapshot!("explain", pages.join("\n"));
     let page = |name: &str| place.trial(&format!("explain {name}")).ended(0).out;
     assert_eq!(page("measure"), page("measures"));
-    assert_eq!(page("missed"), page("verdicts"));
+    assert_eq!(page("inconclusive"), page("verdicts"));
+    assert!(page("missed").starts_with(&page("verdicts")) && page("missed").contains("`trial mutate`"));
     let unknown = place.trial("explain lost-wriet").ended(64);
     assert_eq!(
         unknown.err,

@@ -7,6 +7,8 @@ use crate::place::Place;
 
 pub const TESTS: &[(&str, Test)] = tests![
     help_has_each_verb_in_one_group,
+    help_groups_the_flags_of_run,
+    tips_fit_mistakes_on_the_command_line,
     trials_counts_seeds_from_zero,
     one_list_is_printed_unless_a_folder_has_its_name,
     lint_prints_each_problem_as_json,
@@ -39,6 +41,33 @@ fn help_has_each_verb_in_one_group(place: &Place) {
         place.trial("run --help").ended(0).out
     );
     place.trial("help walk").ended(64);
+}
+
+fn help_groups_the_flags_of_run(place: &Place) {
+    let help = place.trial("run --help").ended(0).out;
+    let headings = help.lines().filter(|line| !line.starts_with(' '));
+    assert_eq!(
+        Vec::from_iter(headings.filter_map(|line| line.strip_suffix(':'))).join(", "),
+        "Arguments, Options, What to run, Seeds and limits, Changing the scenario, Real programs, Addresses, \
+         Passing and failing, Shrinking, Terminal output, Files, CI"
+    );
+}
+
+fn tips_fit_mistakes_on_the_command_line(place: &Place) {
+    for (line, tip) in [
+        ("run tour", "`shipped:tour`"),
+        ("run", "`trial run shipped:tour`"),
+        ("a.toml", "trial run a.toml"),
+        ("run a.toml --brokers 5", "`--set cluster.brokers=VALUE`"),
+        ("run a.toml --duration 60s", "`--set duration=VALUE`"),
+        ("drill a.toml --partitions=6", "`--set topics.NAME.partitions=VALUE`"),
+        ("run a.toml --seeds 10", "`--seeds 0..10`"),
+    ] {
+        place.trial(line).ended(64).prints(tip);
+    }
+    let without_set = place.trial("lint a.toml --brokers 5").ended(64);
+    assert!(!without_set.err.contains("--set"), "{}", without_set.err);
+    place.trial("explain consumer group").ended(0).prints("(Kafka term)");
 }
 
 fn trials_counts_seeds_from_zero(place: &Place) {

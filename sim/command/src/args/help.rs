@@ -1,4 +1,4 @@
-//! The layout of `trial --help`. clap has headings for flags, but not for subcommands.
+//! The layout of `--help`: the commands in groups, for which clap has no headings, and the flags under their headings.
 
 use clap::{Command, Subcommand};
 
@@ -15,6 +15,42 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Other commands",
         &["doctor", "schema", "completions", "man", "quirks", "exec"],
     ),
+];
+
+/// The commands that have too many flags for one list.
+const GROUPED: [&str; 11] = [
+    "run", "exec", "serve", "hunt", "drill", "mutate", "capacity", "replay", "shrink", "why", "confirm",
+];
+
+/// Each heading with the long names of its flags, in the order in which they are printed.
+const HEADINGS: [(&str, &str); 11] = [
+    (
+        "What to run",
+        "shipped filter kafka kafka-version only skip every-broker all-topics full-load no-cures guided corpus \
+         regressions",
+    ),
+    (
+        "Seeds and limits",
+        "seed seeds trials for reruns nearby fail-fast no-fail-fast wall-limit jobs",
+    ),
+    ("Changing the scenario", "set vary duration quirk"),
+    (
+        "Real programs",
+        "exec real-time virtual-time no-snapshots odd-inputs only-faults skip-faults",
+    ),
+    (
+        "Addresses",
+        "port bind advertise advertise-ports registry-port control-port control-bind",
+    ),
+    (
+        "Passing and failing",
+        "allow accept known strict baseline tolerance no-verdict verify verify-every",
+    ),
+    ("Shrinking", "shrink-for no-shrink to"),
+    ("Events", "trace follow since until"),
+    ("Terminal output", "verbose quiet json reached managed"),
+    ("Files", "out records keep no-keep keep-at-most no-plots no-write"),
+    ("CI", "profile shard junit markdown annotations"),
 ];
 
 const EXAMPLES: &str = "\
@@ -53,4 +89,54 @@ pub(super) fn template() -> String {
 
 pub(super) fn epilogue() -> String {
     format!("{EXAMPLES}\n\n{}", Exit::MEANINGS)
+}
+
+/// Whether the command `verb` has the flag with this long name.
+pub(super) fn has_flag(verb: &str, flag: &str) -> bool {
+    let verbs = Verb::augment_subcommands(Command::new("trial"));
+    let verb = verbs.find_subcommand(verb);
+    verb.is_some_and(|verb| verb.get_arguments().any(|arg| arg.get_long() == Some(flag)))
+}
+
+/// Sorts the flags of a command under their headings. A flag has the same heading in every command.
+pub(super) fn group_flags(mut verb: Command) -> Command {
+    if !GROUPED.contains(&verb.get_name()) {
+        return verb;
+    }
+    for (heading, flags) in HEADINGS {
+        for (order, flag) in flags.split_whitespace().enumerate() {
+            let arg = verb.get_arguments().find(|arg| arg.get_long() == Some(flag));
+            if let Some(id) = arg.map(|arg| arg.get_id().clone()) {
+                // This also moves the flag to the end, and clap prints headings in the order of their first flags.
+                verb = verb.mut_arg(id, |arg| arg.help_heading(heading).display_order(order));
+            }
+        }
+    }
+    verb
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::args::CommandLine;
+
+    #[test]
+    fn every_flag_of_a_grouped_command_has_a_heading() {
+        let line = CommandLine::command();
+        for name in GROUPED {
+            let verb = line.find_subcommand(name).expect("a command");
+            for arg in verb.get_arguments().filter(|arg| !arg.is_positional()) {
+                assert!(arg.get_help_heading().is_some(), "{name} {:?}", arg.get_long());
+            }
+        }
+    }
+
+    #[test]
+    fn every_flag_under_a_heading_exists() {
+        for flag in HEADINGS.iter().flat_map(|(_, flags)| flags.split_whitespace()) {
+            assert!(GROUPED.iter().any(|verb| has_flag(verb, flag)), "{flag}");
+        }
+    }
 }

@@ -3,6 +3,7 @@
 pub mod diagnose;
 pub mod drill;
 mod help;
+mod hints;
 pub mod hunt;
 pub mod live;
 pub mod mutate;
@@ -43,7 +44,7 @@ pub const SCENARIO_FILE: &str = "scenario.toml";
 /// describes the cluster, its clients and the faults. A trial is one run of a scenario with one random seed.
 #[derive(Parser, Debug)]
 #[command(name = "trial", version)]
-#[command(help_template = help::template(), after_help = help::epilogue())]
+#[command(help_template = help::template(), after_help = help::epilogue(), mut_subcommands = help::group_flags)]
 pub struct CommandLine {
     /// What to do.
     #[command(subcommand)]
@@ -60,7 +61,9 @@ impl CommandLine {
         {
             return Ok((line, command[1..].to_vec()));
         }
-        CommandLine::try_parse_from(arguments).map(|line| (line, Vec::new()))
+        let verb = arguments.get(1).and_then(|verb| verb.to_str()).unwrap_or_default();
+        let line = CommandLine::try_parse_from(arguments).map_err(|error| hints::with_tip(error, verb))?;
+        Ok((line, Vec::new()))
     }
 }
 
@@ -200,11 +203,13 @@ pub enum Verb {
         #[arg(short = 'E', long = "filter", value_name = "FILTER")]
         filters: Vec<Filter>,
     },
-    /// Explain a name from the output or from a scenario, such as `lost-write` or `acks`
+    /// Explain a Kafka term, or a name from the output or a scenario, such as `lag` or `lost-write`
     Explain {
-        /// A check (`lost-write`), fault (`kill`), key (`cluster.brokers`), Kafka setting (`acks`), value
-        /// (`retry-topic`), quirk (`truncate-to-high-watermark`), built-in scenario (`two-elections`) or term (`seed`)
-        name: String,
+        /// A term (`consumer group`, `seed`), label (`peak lag`), signature (`forbid: lost`), check (`lost-write`),
+        /// fault (`kill`), key (`cluster.brokers`), Kafka setting (`acks`), value (`retry-topic`), quirk
+        /// (`truncate-to-high-watermark`) or built-in scenario (`two-elections`)
+        #[arg(required = true)]
+        name: Vec<String>,
     },
     /// Print the JSON Schema of scenario files, for editors (see `trial explain schema`)
     Schema,
@@ -403,7 +408,7 @@ pub struct MergeArgs {
 /// A set of defaults.
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Profile {
-    /// For CI systems.
+    // A doc comment would switch `--help` to clap's long layout, which is twice as long.
     Ci,
 }
 

@@ -1,5 +1,6 @@
 //! Kafka features that Trial does not have.
 
+use super::spelling::is_same;
 use crate::columns::columns;
 
 /// One such feature.
@@ -105,8 +106,7 @@ pub const ABSENT: &[Absent] = &[
 
 /// Says that the feature of this name is absent. Case, punctuation and a plural `s` do not matter.
 pub fn named(name: &str) -> Option<String> {
-    let wanted = normalized(name);
-    let is_meant = |absent: &&Absent| absent.names.iter().any(|known| normalized(known) == wanted);
+    let is_meant = |absent: &&Absent| absent.names.iter().any(|known| is_same(known, name));
     let absent = ABSENT.iter().find(is_meant)?;
     Some(format!(
         "{} (absent)\n  Trial does not have this Kafka feature: {}.\n  All absent features: trial explain absent\n",
@@ -126,9 +126,4 @@ pub fn all() -> String {
         .map(|absent| (absent.names[0], absent.consequence))
         .collect();
     columns("absent: Kafka features that Trial does not have", &rows)
-}
-
-fn normalized(name: &str) -> String {
-    let name = name.to_lowercase().replace(|c: char| !c.is_alphanumeric(), "");
-    name.strip_suffix('s').unwrap_or(&name).to_owned()
 }

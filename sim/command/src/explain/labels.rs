@@ -87,11 +87,6 @@ const LABELS: &[(&str, &str, &str)] = &[
         "A fault was due, but met nothing that it could affect.",
         "faults",
     ),
-    (
-        "high watermark",
-        "The offset below which all in-sync replicas have a partition's records.",
-        "picture",
-    ),
     ("log end", "The offset that a replica's next record gets.", "picture"),
     (
         "out of sync",
@@ -104,16 +99,6 @@ const LABELS: &[(&str, &str, &str)] = &[
         "picture",
     ),
     (
-        "loss",
-        "In a drill: a topic lost acknowledged records, or a group skipped some.",
-        "drill",
-    ),
-    (
-        "outage",
-        "In a drill: a topic or a group stayed unavailable for longer than the timeouts explain.",
-        "drill",
-    ),
-    (
         "unavailable",
         "In a drill: the longest time without writes, or the longest extra wait of a record.",
         "drill",
@@ -123,45 +108,9 @@ const LABELS: &[(&str, &str, &str)] = &[
         "In a drill: it was unavailable until the failed node returned.",
         "drill",
     ),
-    ("sends fail", "In a drill: producers gave up on records.", "drill"),
-    (
-        "disorder",
-        "In a drill: the log has duplicated or reordered records.",
-        "drill",
-    ),
-    (
-        "no standby",
-        "In a drill: a group's only member failed, so its records wait for the restart.",
-        "drill",
-    ),
-    (
-        "at risk",
-        "In a drill: storage is ephemeral, nearly full or partly offline.",
-        "drill",
-    ),
-    (
-        "falls behind",
-        "In a drill: clients or brokers cannot keep up with the load.",
-        "drill",
-    ),
-    (
-        "slow",
-        "In a drill: the failover took longer than Kafka's default timeouts explain.",
-        "drill",
-    ),
-    (
-        "untested",
-        "A fault had no effect, or the trial had no verdict, so it shows nothing.",
-        "drill",
-    ),
     (
         "stale leader",
         "In the picture: a replica that still acts as the leader, although the controller has chosen another.",
-        "picture",
-    ),
-    (
-        "HW",
-        "The high watermark: the offset below which records are committed, and consumers can read them.",
         "picture",
     ),
     (
@@ -178,6 +127,165 @@ const LABELS: &[(&str, &str, &str)] = &[
         "gone from disk",
         "In the picture: the records that a replica lost in a crash. Other replicas may still have them.",
         "picture",
+    ),
+    (
+        "outcome",
+        "What happened to the records, such as `39 lost`, and when clients recovered.",
+        "records",
+    ),
+    (
+        "nothing lost",
+        "No acknowledged record is missing from the log.",
+        "records",
+    ),
+    (
+        "as expected",
+        "The scenario's `expect` asks for this anomaly, so the scenario passes.",
+        "command",
+    ),
+    (
+        "recovered in",
+        "The time from the start of a fault until lag and sends were back to normal.",
+        "figures",
+    ),
+    (
+        "not recovered",
+        "Lag or sends were not back to normal when the trial ended.",
+        "figures",
+    ),
+    (
+        "request to ack",
+        "The latency from a Produce request until its response, as seen on the wire.",
+        "figures",
+    ),
+    (
+        "request to fetch",
+        "The latency from a Produce request until a fetch returns its records.",
+        "figures",
+    ),
+    (
+        "shards",
+        "As a requirement: every part of a run that was split with `--shard` is in the merge.",
+        "ci",
+    ),
+    (
+        "result",
+        "In a table: how the row's failure, weakening or requirement came out.",
+        "requirements",
+    ),
+    ("reason", "Why a requirement was missed or not checked.", "requirements"),
+    (
+        "failure",
+        "In a drill: the standard failure that was tried, such as the crash of a broker.",
+        "drill",
+    ),
+    (
+        "who",
+        "In a drill: the topics or groups that the row is about.",
+        "drill",
+    ),
+    (
+        "present-state",
+        "In a drill: the risks of the cluster as it is described, found without a trial.",
+        "drill",
+    ),
+    (
+        "slow-broker",
+        "In a drill: a broker's disk stalls. No setting cures that.",
+        "drill",
+    ),
+    (
+        "weakening",
+        "A change that makes one setting less safe. `trial mutate` tests whether a suite notices it.",
+        "mutate",
+    ),
+    (
+        "of",
+        "In `trial mutate`: the topics or clients whose setting was weakened.",
+        "mutate",
+    ),
+    (
+        "why",
+        "In `trial mutate`: the scenario that caught the weakening, or the harm that none noticed.",
+        "mutate",
+    ),
+    (
+        "figure",
+        "A number that sums up a trial, such as its throughput, peak lag or recovery time.",
+        "figures",
+    ),
+    (
+        "this run",
+        "The figure's value in the run that is compared with the baseline.",
+        "baselines",
+    ),
+    ("change", "How much a figure differs from the baseline.", "baselines"),
+    (
+        "interval",
+        "The confidence interval of a figure's change from the baseline.",
+        "baselines",
+    ),
+    (
+        "too few seeds",
+        "The seeds vary too much, or are too few, to tell whether a figure has changed.",
+        "baselines",
+    ),
+    (
+        "within noise",
+        "A figure differs from the baseline by no more than its seeds vary.",
+        "baselines",
+    ),
+    (
+        "within tolerance",
+        "A figure has changed from the baseline, but by no more than `--tolerance`.",
+        "baselines",
+    ),
+    (
+        "better",
+        "A figure has improved on the baseline by more than its seeds vary.",
+        "baselines",
+    ),
+    (
+        "worse",
+        "A figure is worse than the baseline, beyond noise and `--tolerance`. The run fails.",
+        "baselines",
+    ),
+    (
+        "status",
+        "In a hunt: whether a finding is new, is in the known findings, or is known but was not seen.",
+        "services",
+    ),
+    (
+        "harm",
+        "In a hunt: what a finding did to the service's records.",
+        "services",
+    ),
+    (
+        "FAILED",
+        "In an outcome: the scenario failed, for the reason after the colon. `trial why` finds the cause.",
+        "command",
+    ),
+    (
+        "no verdict",
+        "The trial could not be judged: its verdict is `inconclusive`.",
+        "command",
+    ),
+    (
+        "no loss seen",
+        "No loss was found, but Trial could not account for every record.",
+        "records",
+    ),
+    ("no records", "No record was acknowledged or processed.", "records"),
+    (
+        "failed sends",
+        "The count `failed`: sends that ended with an error, or with their producer's process.",
+        "records",
+    ),
+    ("recovered within", "The longest recovery time of all seeds.", "figures"),
+    (
+        "recovery unfinished",
+        "Lag or sends were not back to normal when a trial ended.",
+        "figures",
     ),
 ];
 

@@ -2,18 +2,23 @@
 //! allowed when.
 //!
 //! All of it comes from where the thing itself is defined: the checks, quirks, faults, keys, settings and scenarios.
+//! Only Kafka's terms and the labels of tables are defined here.
 
 mod absent;
+mod concepts;
 mod findings;
 mod glossary;
 mod keys;
 mod labels;
 mod libraries;
+mod printed;
 #[cfg(test)]
 mod reference;
+mod results;
 mod scenarios;
 mod search;
 mod settings;
+mod spelling;
 #[cfg(test)]
 mod tests;
 
@@ -61,6 +66,9 @@ pub fn explain(name: &str) -> Exit {
 fn explanation(name: &str) -> Result<String, String> {
     let mut texts = meanings_of(name);
     texts.extend(labels::command(name));
+    if texts.is_empty() {
+        texts = meanings_of_printed(name);
+    }
     // Some library has a setting for nearly any everyday word.
     if texts.len() == libraries::named(name).len() && !Library::NAMES.contains(&name) {
         let near_name = nearest(name, names());
@@ -68,13 +76,29 @@ fn explanation(name: &str) -> Result<String, String> {
         texts.extend(search::related(name, near_name, others, meanings_of));
     }
     if texts.is_empty() {
-        Err(unknown(name))
+        concepts::within(name).ok_or_else(|| unknown(name))
     } else {
         Ok(texts.join("\n"))
     }
 }
 
-/// Everything that is called `name`.
+/// The meanings of the names in a text that is not itself a name.
+fn meanings_of_printed(text: &str) -> Vec<String> {
+    let phrases = printed::phrases(text);
+    let signature = printed::signature(text);
+    let respelled = |phrase: &String| {
+        let lower = phrase.to_lowercase();
+        let joined = [".", "_", "-"].map(|separator| lower.replace([' ', '-', '_', '.'], separator));
+        let mut spellings = [phrase.clone(), lower].into_iter().chain(joined);
+        spellings.find_map(|name| meanings_of(&name).into_iter().next())
+    };
+    // A signature's own text has explained the word before its colon, unless that is a check.
+    let is_explained = signature.is_some() && phrases.first().is_some_and(|first| Check::from_name(first).is_none());
+    let meanings = phrases.iter().skip(is_explained.into()).filter_map(respelled);
+    signature.into_iter().chain(meanings).collect()
+}
+
+/// Everything that is called `name`, from the most common meaning to the rarest.
 fn meanings_of(name: &str) -> Vec<String> {
     // One of them is looked for as well as all.
     let name = if name == "measure" { "measures" } else { name };
@@ -82,7 +106,9 @@ fn meanings_of(name: &str) -> Vec<String> {
     let name = aliased.map_or(name, |(_, key)| *key);
     let mut texts = Vec::new();
     texts.extend(glossary::named(name));
+    texts.extend(concepts::named(name));
     texts.extend(absent::named(name));
+    texts.extend(meanings::verdict(name));
     texts.extend(Count::from_name(name).map(findings::count));
     texts.extend((name == "counts").then(findings::counts));
     texts.extend(Check::from_name(name).map(findings::check));
@@ -91,6 +117,8 @@ fn meanings_of(name: &str) -> Vec<String> {
     texts.extend(findings::clause(name));
     texts.extend(findings::quirk(name));
     texts.extend(findings::covered(name));
+    texts.extend(labels::named(name));
+    texts.extend(results::result(name));
     texts.extend(keys::named(name));
     if SECURITY_TERMS.iter().any(|term| term.eq_ignore_ascii_case(name)) {
         texts.extend(keys::named("security"));
@@ -105,7 +133,6 @@ fn meanings_of(name: &str) -> Vec<String> {
         texts.extend(keys::named("groups"));
     }
     texts.extend(settings::named(name));
-    texts.extend(libraries::named(name));
     texts.extend(meanings::of(name));
     if matches!(name, "absent" | "limits") {
         texts.push(absent::all());
@@ -114,8 +141,9 @@ fn meanings_of(name: &str) -> Vec<String> {
         let title = "follow: what `trial replay FILE --seed N --follow WHAT` prints";
         texts.push(columns(title, follow::FORMS));
     }
+    texts.extend(results::case(name));
     texts.extend(scenarios::named(name));
-    texts.extend(labels::named(name));
+    texts.extend(libraries::named(name));
     texts
 }
 
@@ -141,6 +169,8 @@ fn names() -> impl Iterator<Item = &'static str> {
         .chain(absent::names())
         .chain(glossary::names())
         .chain(labels::names())
+        .chain(concepts::names())
+        .chain(results::names())
 }
 
 fn unknown(name: &str) -> String {

@@ -1,6 +1,8 @@
 //! Every name of every registry is explained, with all that there is to say about it, and what is written there as an
 //! example is what the reader of scenario files takes.
 
+mod vocabulary;
+
 use broker_core::config::{Quirks, SettingType};
 use reports::verdict::Word;
 use sim_history::verdict::CAUGHT;
