@@ -59,7 +59,7 @@ impl From<Value> for Fields {
     }
 }
 
-/// An offset of a replica, or a number of records since the trial began.
+/// An offset, or a number of records. Unless it says otherwise, that counts from the beginning of the trial.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -86,6 +86,13 @@ pub enum Quantity {
     RetriedInPlace,
     /// A worker handed them to a dead-letter topic.
     DeadLettered,
+    /// A producer holds them now: their sends have begun, and have not ended.
+    Waiting,
+    /// Batches, not records, whose acks reached a client from a broker.
+    Acknowledged,
+    /// A group's committed offset, under the first of its clients that committed. For a consumer without a group, the
+    /// offset after its last poll.
+    Position,
 }
 
 /// A time in which no message got from one node to another.

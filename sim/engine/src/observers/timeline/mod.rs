@@ -16,6 +16,7 @@ mod missing;
 mod names;
 mod offsets;
 mod picture;
+mod positions;
 mod select;
 mod transactions;
 

@@ -13,6 +13,7 @@ use sim_check::LostRecord;
 use super::frames::Frames;
 use super::names::Directory;
 use super::offsets::{Ends, log_of};
+use super::positions::Positions;
 use crate::history::{At, Entry, Environment, Link, ProcessOutcome, SimTime, Traffic, What};
 
 /// The most cuts, and the most marks of replicas, that a picture has.
@@ -65,6 +66,9 @@ pub(super) struct Camera {
     early: VecDeque<(u64, Key, i64)>,
     zones: Vec<(NodeId, String)>,
     consumers: BTreeSet<NodeId>,
+    positions: Positions,
+    /// The sends of each producer that have not ended.
+    waiting: IndexedMap<NodeId, i64>,
     deleted: BTreeSet<TopicId>,
     /// Each link with the beginning of its cut, and the end.
     cuts: Vec<((NodeId, NodeId), u64, Option<u64>)>,
@@ -81,6 +85,8 @@ impl Camera {
             early: VecDeque::new(),
             zones,
             consumers: BTreeSet::new(),
+            positions: Positions::default(),
+            waiting: IndexedMap::new(),
             deleted: BTreeSet::new(),
             cuts: Vec::new(),
             marks: Vec::new(),
@@ -114,6 +120,12 @@ impl Camera {
             if replica.was_trimmed {
                 *self.frames.value(key(Quantity::Start)) = ends.start;
             }
+        }
+        for (&node, waiting) in self.waiting.iter_mut() {
+            *self.frames.value(Key::Count(Quantity::Waiting, node)) = *waiting;
+        }
+        for (node, partition, offset) in self.positions.iter() {
+            *self.frames.value(Key::Offset(Quantity::Position, node, partition)) = offset.0;
         }
         self.frames.take();
     }
@@ -199,6 +211,7 @@ impl Camera {
             replica.is_deleted = true;
             partitions.insert(*partition);
         }
+        self.positions.reset(topic);
         self.marks
             .extend(partitions.into_iter().map(|id| (now, MarkKind::Deleted, id, None, 0)));
         self.frames.pin(now);
@@ -207,8 +220,14 @@ impl Camera {
     pub fn entry(&mut self, entry: &Entry) {
         let (now, node) = (micros(entry.at.time), entry.process);
         self.advance(now);
+        self.positions.observe(node, &entry.what);
         let quantity = match &entry.what {
-            What::SendFailed(_) | What::SendUnknown(_) => Quantity::Failed,
+            What::SendInvoked(_) => return *self.waiting.entry(node).or_default() += 1,
+            What::SendsOk(sends) => return *self.waiting.entry(node).or_default() -= sends.uids.len() as i64,
+            What::SendFailed(_) | What::SendUnknown(_) => {
+                *self.waiting.entry(node).or_default() -= 1;
+                Quantity::Failed
+            }
             What::ProcessEnded(ended) => match ended.outcome {
                 ProcessOutcome::WillRetry => Quantity::RetriedInPlace,
                 ProcessOutcome::Retried(_) => Quantity::Retried,
@@ -246,6 +265,13 @@ impl Camera {
             Traffic::Asked(_, Request::Produce(body)) => {
                 let count = body.partitions.iter().map(|(_, batch)| records(batch)).sum();
                 (Key::Flow(Quantity::Produced, link.client, link.server), count)
+            }
+            Traffic::Returned(_, Response::Produce(body)) => {
+                let acks = body.partitions.iter().filter(|partition| partition.error.is_ok());
+                (
+                    Key::Flow(Quantity::Acknowledged, link.server, link.client),
+                    acks.count() as i64,
+                )
             }
             Traffic::Returned(_, Response::Fetch(body)) => {
                 let batches = body.partitions.iter().flat_map(|partition| partition.records.iter());
