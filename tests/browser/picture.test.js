@@ -43,7 +43,11 @@ function events(scenario) {
   return [...lines].map(([, time, node, text]) => ({ time: Number(time), node, text }));
 }
 
-/** The cluster at a time, from the words of a trace alone. @param {ReturnType<typeof events>} trace @param {number} time */
+/**
+ * The cluster at a time, from the words of a trace alone.
+ * @param {ReturnType<typeof events>} trace
+ * @param {number} time
+ */
 function replayed(trace, time) {
   /** @type {Map<string, { end: number, highWatermark?: number }>} */
   const logs = new Map();
@@ -317,4 +321,34 @@ test("marks count only records that the log still had, and stay with their own t
     },
     { fragment: "#cursor=8.9" },
   );
+});
+
+test("a reader's offset is marked in the leader's log, and stands still while its owner is dead", () => {
+  const scenario = "shipped:tour/04-consumer-dies";
+  const commits = events(scenario).flatMap(({ time, text }) => {
+    const offsets = text.startsWith("received the ack for its commit") ? text.matchAll(/(orders\/\d) at (\d+)/g) : [];
+    return [...offsets].map(([, partition, offset]) => ({ time, partition, offset: Number(offset) }));
+  });
+  return visit(browser, makeReport("picture-offsets", 0, "replay", scenario, "--no-plots"), async (page) => {
+    const marked = async (/** @type {number} */ time) => {
+      await goTo(page, time);
+      const titles = await page
+        .locator(".replica.leads .position")
+        .evaluateAll((all) => all.map((one) => one.getAttribute("title") ?? ""));
+      return titles
+        .map((title) => Number(title.match(/^group billing is at offset (\d+)$/)?.[1]))
+        .sort((one, other) => one - other);
+    };
+    for (const time of [15, 21, 26, 36]) {
+      const last = new Map(
+        commits.filter((commit) => commit.time <= time).map(({ partition, offset }) => [partition, offset]),
+      );
+      assert.equal(last.size, 6);
+      assert.deepEqual(
+        await marked(time),
+        [...last.values()].sort((one, other) => one - other),
+        `at ${time}`,
+      );
+    }
+  });
 });

@@ -66,7 +66,12 @@ async function press(page, ...keys) {
   for (const key of keys) await page.keyboard.press(key);
 }
 
-/** Where a time is on the axis of a timeline that is not zoomed. @param {Page} page @param {number} time @returns {Promise<[number, number]>} */
+/**
+ * Where a time is on the axis of a timeline that is not zoomed.
+ * @param {Page} page
+ * @param {number} time
+ * @returns {Promise<[number, number]>}
+ */
 async function pointAt(page, time) {
   const axis = page.locator("#timeline .axis");
   await axis.scrollIntoViewIfNeeded();
@@ -585,5 +590,15 @@ describe("a finding about real programs", { skip: process.platform !== "linux" |
     return visit(browser, findReport(folder), async (page) =>
       assert.match(await text(page, ".witness-list"), /shop\/1 sent GET \/stock to api\/1/),
     );
+  });
+});
+
+test("the header leads with the records, and those that the scenario forbids are not called allowed", () => {
+  const settings = ["--set", "expect=pass", "--set", 'forbid=["lost"]'];
+  const file = makeReport("forbidden", 1, "replay", "shipped:tour/02-crash-acks-1", "--no-plots", ...settings);
+  return visit(browser, file, async (page) => {
+    assert.match(await text(page, "header .heading:first-child > :first-child"), /^FAILED: 4 lost/);
+    assert.match(await text(page, "#verdict dl"), /Verdict\s*violation/);
+    assert.deepEqual(await page.locator("#verdict .badge").allInnerTexts(), ["within Kafka's contract"]);
   });
 });

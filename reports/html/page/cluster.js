@@ -27,7 +27,11 @@ function nodeTable(time) {
   );
 }
 
-/** Replicas that act as leader although the controller has decided otherwise. @param {PartitionState} partition @param {number} time */
+/**
+ * Replicas that act as leader although the controller has decided otherwise.
+ * @param {PartitionState} partition
+ * @param {number} time
+ */
 function staleLeaders({ partition, replicas, leader, epoch }, time) {
   return replicas.flatMap((node) => {
     const role = roleAt(node, partition, time);

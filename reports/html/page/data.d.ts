@@ -21,6 +21,9 @@ interface ReportData {
   version: string;
   digest: string;
   quirks: string[];
+  /** What happened to the records, in a few words. */
+  outcome: string;
+  severity: Severity;
   verdict: Verdict;
   /** The signature as a reader sees it. */
   signature: string | null;
@@ -202,7 +205,11 @@ interface Timeline {
   picture?: Picture;
 }
 
-type Quantity = "start" | "end" | "high-watermark" | "produced" | "copied" | "fetched" | "resent" | "failed" | "retried" | "retried-in-place" | "dead-lettered";
+/** How bad an outcome is. */
+type Severity = "clean" | "disturbed" | "harmed" | "failed";
+
+type Quantity = "start" | "end" | "high-watermark" | "position" | "produced" | "acknowledged" | "copied" | "fetched"
+  | "waiting" | "resent" | "failed" | "retried" | "retried-in-place" | "dead-lettered";
 
 /** As `src/picture.rs` describes it. */
 interface Picture {

@@ -117,7 +117,11 @@ function command(text) {
   return html("div", { class: "command" }, code, copy);
 }
 
-/** Calls `draw` when the element is laid out, and when its width changes. @param {Element} element @param {() => void} draw */
+/**
+ * Calls `draw` when the element is laid out, and when its width changes.
+ * @param {Element} element
+ * @param {() => void} draw
+ */
 function onWidth(element, draw) {
   let width = 0;
   new ResizeObserver(() => {

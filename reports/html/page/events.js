@@ -133,7 +133,8 @@ function eventsView() {
   watch(["span", "search", "kinds", "node"], () => {
     listedEvents = filterEvents();
     rows.style.height = `${listedEvents.length * EVENT_ROW}px`;
-    summary.textContent = `${formatNumber(listedEvents.length)} of ${formatCount(allEvents.length, "event")}${state.span ? ", in the selection" : ""}`;
+    const count = `${formatNumber(listedEvents.length)} of ${formatCount(allEvents.length, "event")}`;
+    summary.textContent = `${count}${state.span ? ", in the selection" : ""}`;
     showCursor();
   });
   watch(["cursor", "event"], () => {

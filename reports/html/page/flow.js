@@ -26,7 +26,8 @@ function hopArrow(hop, namesInput) {
   const { guarantee, from } = hop.route;
   const isOff = (lacking > 0 && guarantee !== "at-most-once") || (hop.repeated > 0 && guarantee !== "at-least-once");
   const tone = isOff && report.verdict === "violation" ? "bad" : isOff || hop.total === 0 ? "warn" : "good";
-  const counts = `${formatNumber(hop.matched)} of ${isAggregate ? formatCount(hop.total, "key") : formatNumber(hop.total)}`;
+  const total = isAggregate ? formatCount(hop.total, "key") : formatNumber(hop.total);
+  const counts = `${formatNumber(hop.matched)} of ${total}`;
   return html(
     "div",
     { class: "hop" },

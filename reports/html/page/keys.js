@@ -128,7 +128,8 @@ const helpDialog = html(
     ]),
   ),
   note(
-    "On the timeline, click to move the cursor, drag to select, Shift + drag to pan, and Ctrl + wheel to zoom. The address always links to what you see.",
+    "On the timeline, click to move the cursor, drag to select, Shift + drag to pan, and Ctrl + wheel to zoom. " +
+      "The address always links to what you see.",
   ),
 );
 

@@ -5,7 +5,11 @@ const LOG_CONTEXT = 40;
 
 /** @typedef {{ first: number, last: number }} Offsets */
 
-/** Ranges of offsets in which no batch of any replica begins or ends. @param {PartitionLogs} logs @returns {Offsets[]} */
+/**
+ * Ranges of offsets in which no batch of any replica begins or ends.
+ * @param {PartitionLogs} logs
+ * @returns {Offsets[]}
+ */
 function offsetRanges({ replicas, offset }) {
   const cuts = replicas.flatMap((replica) => replica.batches.flatMap((batch) => [batch.first, batch.last + 1]));
   const starts = [...new Set([...cuts, offset, offset + 1])].sort((one, other) => one - other);
@@ -26,7 +30,12 @@ function logEnds({ ends }, time) {
   });
 }
 
-/** The last batch that a replica had appended at an offset by `time`. @param {ReplicaLog} replica @param {number} offset @param {number} time */
+/**
+ * The last batch that a replica had appended at an offset by `time`.
+ * @param {ReplicaLog} replica
+ * @param {number} offset
+ * @param {number} time
+ */
 function batchAt({ batches }, offset, time) {
   const batch = batches
     .filter(({ first, last, appended }) => first <= offset && offset <= last && appended <= time)

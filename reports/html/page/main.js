@@ -43,9 +43,9 @@ function topBar(nav) {
     html(
       "div",
       { class: "heading" },
-      badge(report.verdict),
-      html("strong", { class: "name" }, report.scenario),
-      note(`seed ${report.seed}`),
+      html("strong", { class: `outcome ${report.severity}` }, report.outcome),
+      // The page of `trial play` names both beside this one.
+      !report.is_playable && [html("strong", { class: "name" }, report.scenario), note(`seed ${report.seed}`)],
       nav,
       html(
         "div",
@@ -54,7 +54,8 @@ function topBar(nav) {
         button("Keys", () => helpDialog.showModal()),
       ),
     ),
-    overview(),
+    // Under `trial play`, the picture comes first, and its time bar serves the whole page.
+    report.is_playable ? scrubber() : overview(),
     html("div", { class: "heading" }, statusLine, selection),
   );
 }
@@ -78,6 +79,7 @@ function main() {
     addEventListener("load", () => requestAnimationFrame(() => setTimeout(addDetails)));
   else addDetails();
   const bar = topBar(nav);
+  document.body.classList.toggle("embedded", report.is_playable);
   document.body.append(bar, content, helpDialog, tooltip);
   const scrollToView = () => {
     document.documentElement.style.scrollPaddingTop = `${bar.offsetHeight + 8}px`;

@@ -1,4 +1,5 @@
-// The space-time diagram: a line per node, an arrow per message, and a row for each arrival and each event of the witness.
+// The space-time diagram: a line per node, an arrow per message, and a row for each arrival and each event of the
+// witness.
 
 const DIAGRAM_ROW = 32;
 /** How many rows are drawn at a time. */
@@ -138,7 +139,8 @@ function messagesView() {
   watch(["span", "traffic"], () => {
     events = diagramEvents();
     const count = formatCount(events.filter((event) => messageOfEvent.has(event)).length, "message");
-    summary.textContent = `${count}${state.traffic ? "" : " that led to the witness"}${state.span ? ", in the selection" : ""}`;
+    const which = state.traffic ? "" : " that led to the witness";
+    summary.textContent = `${count}${which}${state.span ? ", in the selection" : ""}`;
     toggle.setAttribute("aria-pressed", String(state.traffic));
     draw();
   });

@@ -99,7 +99,11 @@ function withSpans(changes = []) {
   }));
 }
 
-/** Whether `time` is in the span. What lasts until the trial ends still holds then. @param {Span} span @param {number} time */
+/**
+ * Whether `time` is in the span. What lasts until the trial ends still holds then.
+ * @param {Span} span
+ * @param {number} time
+ */
 function holdsAt({ from, to }, time) {
   return from <= time && (time < to || to >= report.duration);
 }

@@ -2,7 +2,8 @@
 
 /**
  * A labelled row. `draw` returns what is visible of it, positioned in percent of `zoom`.
- * @typedef {{ label: Child | Child[], kind: "chart" | "chart large" | "lane" | "caption", draw: (zoom: Span, width: number) => Child[] }} Track
+ * @typedef {{ label: Child | Child[], kind: "chart" | "chart large" | "lane" | "caption", draw: (zoom: Span, width:
+ *   number) => Child[] }} Track
  */
 
 /** Things that are closer than this share of the axis are drawn as one. */
@@ -32,7 +33,12 @@ function rule(kind, time, zoom, ...children) {
   return band(kind, { from: time, to: time }, zoom, ...children);
 }
 
-/** The time under the pointer, with no more digits than a pixel has. @param {MouseEvent} event @param {Element} area @param {Span} zoom */
+/**
+ * The time under the pointer, with no more digits than a pixel has.
+ * @param {MouseEvent} event
+ * @param {Element} area
+ * @param {Span} zoom
+ */
 function timeAt(event, area, zoom) {
   const { left, width } = area.getBoundingClientRect();
   const perPixel = (zoom.to - zoom.from) / width;

@@ -34,7 +34,12 @@ function partLine(part, mark, remark = "") {
   );
 }
 
-/** The parts that matter, and the others folded away. @param {HTMLElement[]} lines @param {string} summary @param {HTMLElement[]} others */
+/**
+ * The parts that matter, and the others folded away.
+ * @param {HTMLElement[]} lines
+ * @param {string} summary
+ * @param {HTMLElement[]} others
+ */
 function partList(lines, summary, others) {
   /** @param {HTMLElement[]} items */
   const list = (items) => html("ul", { class: "parts" }, items);
@@ -45,7 +50,8 @@ function partList(lines, summary, others) {
 function keptParts({ parts, trials, is_minimal }) {
   const kept = parts.filter((part) => part.is_kept).map((part) => partLine(part, badge("kept", "bad")));
   const removed = parts.filter((part) => !part.is_kept).map((part) => partLine(part, badge("removed")));
-  const search = `${formatCount(trials, "trial")}; ${is_minimal ? "no single fault can be removed" : "the budget ended before the search did"}`;
+  const end = is_minimal ? "no single fault can be removed" : "the budget ended before the search did";
+  const search = `${formatCount(trials, "trial")}; ${end}`;
   return html(
     "div",
     {},
@@ -60,7 +66,8 @@ function neededParts({ parts, baseline }) {
   const others = parts
     .filter((part) => !part.is_needed)
     .map((part) => partLine(part, badge("not needed", "plain"), ` · without it, ${formatChance(part.without)} failed`));
-  const heading = `What the failure needs (${formatChance(baseline)} failed with everything, and none without a needed part)`;
+  const basis = `${formatChance(baseline)} failed with everything, and none without a needed part`;
+  const heading = `What the failure needs (${basis})`;
   return html("div", {}, html("h3", {}, heading), partList(needed, "Not needed", others));
 }
 

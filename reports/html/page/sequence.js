@@ -5,7 +5,10 @@ function participant(node) {
   return trace.nodes[node].role === "client" ? nodeName(node) : "Kafka";
 }
 
-/** Kafka, then the programs in the order of their first messages, so that callers precede their dependencies. @param {Figure[]} figures */
+/**
+ * Kafka, then the programs in the order of their first messages, so that callers precede their dependencies.
+ * @param {Figure[]} figures
+ */
 function participants(figures) {
   const messages = figures.filter((figure) => figure.to !== null);
   const nodes = [...messages, ...figures].flatMap((figure) => [figure.node, figure.to]).filter((node) => node !== null);

@@ -177,7 +177,11 @@ function panBy(share) {
   update({ zoom: fitZoom({ from: from + share * (to - from), to: to + share * (to - from) }) });
 }
 
-/** Moves the cursor. The timeline follows, and a selection that it leaves is cleared. @param {number} time @param {EventIndex | null} event */
+/**
+ * Moves the cursor. The timeline follows, and a selection that it leaves is cleared.
+ * @param {number} time
+ * @param {EventIndex | null} event
+ */
 function moveCursor(time, event = null) {
   const cursor = clamp(time, 0, wholeTrial.to);
   const moment = { from: cursor, to: cursor };

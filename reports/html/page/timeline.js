@@ -91,7 +91,13 @@ function logScale(values, steps) {
   return { ticks, height: (value) => Math.max(0, Math.log10(value) - low) / decades };
 }
 
-/** The value axis, with the bounds of missed measures. @param {Scale} scale @param {string} unit @param {Miss[]} misses @param {Span} zoom */
+/**
+ * The value axis, with the bounds of missed measures.
+ * @param {Scale} scale
+ * @param {string} unit
+ * @param {Miss[]} misses
+ * @param {Span} zoom
+ */
 function levels({ ticks, height }, unit, misses, zoom) {
   /** @param {number} value */
   const label = (value) => (["ms", "bytes", "bytes/s"].includes(unit) ? formatValue(value, unit) : formatNumber(value));
@@ -122,9 +128,18 @@ function boundsOf({ below, above }) {
   return [below, above].flatMap((bound) => bound ?? []);
 }
 
-/** The time axis of a large chart, and the moments of misses and of recovery. @param {Miss[]} misses @param {Span} zoom @param {number} width */
+/**
+ * The time axis of a large chart, and the moments of misses and of recovery.
+ * @param {Miss[]} misses
+ * @param {Span} zoom
+ * @param {number} width
+ */
 function moments(misses, zoom, width) {
-  /** @param {string} what @param {number} time @param {number} limit Beyond so many pixels, the label is on the left. */
+  /**
+   * @param {string} what
+   * @param {number} time
+   * @param {number} limit Beyond so many pixels, the label is on the left.
+   */
   const moment = (what, time, limit) =>
     rule(
       `moment ${what}${shareOf(time, zoom) * width > limit ? " late" : ""}`,
@@ -142,12 +157,23 @@ function moments(misses, zoom, width) {
   ];
 }
 
-/** A text beside a time, on the side that has room. @param {string} kind @param {number} time @param {Span} zoom @param {string} text */
+/**
+ * A text beside a time, on the side that has room.
+ * @param {string} kind
+ * @param {number} time
+ * @param {Span} zoom
+ * @param {string} text
+ */
 function flag(kind, time, zoom, text) {
   return rule(`flag ${kind}${shareOf(time, zoom) > 0.7 ? " late" : ""}`, time, zoom, html("span", {}, text));
 }
 
-/** The value of the highest point, if the axis cuts it off. @param {{ points: { time: number, value: number | null }[] }[]} lines @param {Scale} scale @param {Span} zoom */
+/**
+ * The value of the highest point, if the axis cuts it off.
+ * @param {{ points: { time: number, value: number | null }[] }[]} lines
+ * @param {Scale} scale
+ * @param {Span} zoom
+ */
 function spike(lines, { height }, zoom) {
   const visible = lines.flatMap((line) => line.points).filter(({ time }) => zoom.from <= time && time <= zoom.to);
   const { time, value } = visible.reduce((one, other) => ((other.value ?? 0) > (one.value ?? 0) ? other : one), {

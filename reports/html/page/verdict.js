@@ -68,7 +68,10 @@ function witnessList(finding) {
   );
 }
 
-/** The broken guarantee. A signature says more than its check does: in a sentence, or by naming a setting. @param {Finding} finding */
+/**
+ * The broken guarantee. A signature says more than its check does: in a sentence, or by naming a setting.
+ * @param {Finding} finding
+ */
 function findingTitle(finding) {
   const prefix = `${finding.check}: `;
   const shape =
@@ -78,12 +81,22 @@ function findingTitle(finding) {
   return title.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase());
 }
 
+/**
+ * A scenario may forbid what Kafka allows, and the records that fail it must not read as allowed.
+ * @param {Finding} finding
+ */
+function rulingBadge({ ruling }) {
+  return ruling === "allowed" && report.verdict === "violation"
+    ? badge("within Kafka's contract", "plain")
+    : badge(ruling);
+}
+
 /** @param {Finding} finding */
 function describeFinding(finding) {
   return [
     html("h1", {}, findingTitle(finding)),
     note(
-      badge(finding.ruling),
+      rulingBadge(finding),
       " ",
       html("code", { title: finding.meaning }, finding.check),
       ` · ${finding.count}`,
@@ -111,11 +124,17 @@ function trialFacts() {
   const { sent, acked, failed, unknown, consumed } = report.totals;
   const outcomes = Object.entries({ acknowledged: acked, failed, unknown, consumed }).filter(([, count]) => count > 0);
   const facts = {
+    Verdict: report.verdict,
     Quirks: report.quirks.join(", "),
     Records: [`${formatNumber(sent)} sent`, ...outcomes.map(([word, count]) => `${formatNumber(count)} ${word}`)].join(
       ", ",
     ),
-    Trial: `${formatDuration(report.duration)}, ${formatCount(report.steps, "step")}, digest ${report.digest}, version ${report.version}`,
+    Trial: [
+      formatDuration(report.duration),
+      formatCount(report.steps, "step"),
+      `digest ${report.digest}`,
+      `version ${report.version}`,
+    ].join(", "),
   };
   return html(
     "dl",

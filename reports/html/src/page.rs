@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use reports::escape::xml;
+use reports::outcome::Severity;
 use serde::Serialize;
 
 /// The file of a run's index.
@@ -116,6 +117,18 @@ pub fn href(text: &str) -> String {
         }
     }
     encoded
+}
+
+/// The class that gives an outcome its colour.
+#[doc(hidden)]
+#[must_use]
+pub fn severity_class(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Clean => "clean",
+        Severity::Harmed => "harmed",
+        Severity::Failed => "failed",
+        _ => "disturbed",
+    }
 }
 
 /// A build's version without its fingerprint, which differs between machines.

@@ -115,7 +115,7 @@ pub fn playable(record: &RunRecord, timeline: Option<&Timeline>, meaning: Meanin
 }
 
 fn report(data: &Data<'_>) -> String {
-    let title = format!("{}: {}, seed {}", data.verdict, data.scenario, data.seed);
+    let title = format!("{}, seed {}: {}", data.scenario, data.seed, data.outcome);
     page::report(&title, [data.signature.unwrap_or_default(), data.evidence], data)
 }
 

@@ -1,9 +1,15 @@
 // The cards of brokers and clients. Each keeps its buttons while time passes, so that they can be clicked and focused.
 
 /** @typedef {{ element: HTMLElement, draw: (scene: Scene) => void }} Card */
-/** @typedef {{ time: number, frame: number, partitions: PartitionState[], controller: NodeIndex | null, cuts: string[][], peers: Map<string, string[]> }} Scene */
+/**
+ * @typedef {{ time: number, frame: number, partitions: PartitionState[], controller: NodeIndex | null,
+ *   cuts: string[][], peers: Map<string, string[]> }} Scene
+ */
 
-/** Beyond so many brokers, replicas on one broker, or programs in a team, a card is a summary until it is opened. Many cuts get no lines. */
+/**
+ * Beyond so many brokers, replicas on one broker, or programs in a team, a card is a summary until it is opened. Many
+ * cuts get no lines.
+ */
 const FEW = { brokers: 6, replicas: 12, programs: 8, cuts: 3 };
 /** An open card lists at most so many replicas or programs. */
 const MANY = 200;
@@ -167,14 +173,22 @@ function replicaCell(node, { partition, leader, isr, epoch }, { time, frame }) {
     {
       class: `replica ${node === leader ? "leads" : role === "in sync" ? "follows" : "behind"}`,
       "data-partition": trace.partitions[partition],
+      title:
+        trace.picture &&
+        `${trace.partitions[partition]}: end ${formatNumber(offsets.end)}, HW ${formatNumber(offsets.highWatermark)}`,
     },
     html(
       "div",
       { class: "line" },
-      html("span", { class: "partition", title: trace.partitions[partition] }, trace.partitions[partition]),
+      html("span", { class: "partition" }, trace.partitions[partition]),
       html("span", { class: "role" }, role),
     ),
-    trace.picture && logBar(offsets, longestLogs.get(topicOf(partition)) ?? 1),
+    trace.picture &&
+      logBar(
+        offsets,
+        longestLogs.get(topicOf(partition)) ?? 1,
+        node === lastLeader ? positionsIn(partition, frame) : [],
+      ),
     trace.picture &&
       html(
         "div",
@@ -190,18 +204,25 @@ function replicaCell(node, { partition, leader, isr, epoch }, { time, frame }) {
   );
 }
 
-/** @param {ReplicaOffsets} offsets @param {number} longest */
-function logBar({ start, end, highWatermark }, longest) {
+/** @param {ReplicaOffsets} offsets @param {number} longest @param {ReturnType<typeof positionsIn>} positions */
+function logBar({ start, end, highWatermark }, longest, positions) {
+  const percent = (/** @type {number} */ records) => `${((100 * records) / longest).toFixed(2)}%`;
   const committed = clamp(highWatermark, start, end);
   /** @param {string} kind @param {number} records */
-  const part = (kind, records) =>
-    records > 0 && html("i", { class: kind, style: `width:${((100 * records) / longest).toFixed(2)}%` });
+  const part = (kind, records) => records > 0 && html("i", { class: kind, style: `width:${percent(records)}` });
   return html(
     "div",
     { class: "log" },
     part("deleted", start),
     part("committed", committed - start),
     part("uncommitted", end - committed),
+    positions.map(({ reader, offset }) =>
+      html("b", {
+        class: "position",
+        style: `left:${percent(Math.min(offset, longest))}`,
+        title: `${reader} is at offset ${formatNumber(offset)}`,
+      }),
+    ),
   );
 }
 
@@ -298,7 +319,11 @@ function teamCard(team) {
   };
 }
 
-/** A few partitions with their lag, or the worst of many. @param {[string, number | undefined][]} partitions @param {number} peak */
+/**
+ * A few partitions with their lag, or the worst of many.
+ * @param {[string, number | undefined][]} partitions
+ * @param {number} peak
+ */
 function lagLines(partitions, peak) {
   const shown =
     partitions.length > FEW.replicas
@@ -340,8 +365,10 @@ function clientCounts(programs, { frame }) {
     ["retried-in-place", "retries in place", "warn"],
     ["dead-lettered", "dead-lettered", "bad"],
   ];
-  return kinds.map(([what, word, tone]) => {
+  const counts = kinds.map(([what, word, tone]) => {
     const count = programs.reduce((sum, program) => sum + countIn(what, program, frame), 0);
     return count > 0 && badge(`${formatNumber(count)} ${word}`, tone);
   });
+  const backlog = backlogIn(programs, frame);
+  return [backlog > 0 && badge(`${formatNumber(backlog)} waiting`, "warn waiting"), ...counts];
 }

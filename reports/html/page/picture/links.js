@@ -1,9 +1,21 @@
 // The lines between the cards. A line has dots only while records travel along it.
 
-/** @typedef {{ from: string, to: string, kind: string, records: number, rate: number, isCut: boolean }} Line */
+/**
+ * `acks` counts the batches whose acks came back along it.
+ * @typedef {{ from: string, to: string, kind: string, records: number, rate: number, acks: number, isCut: boolean }}
+ *   Line
+ */
 
 /** With more lines between clients and brokers than this, a team has one to each broker. */
 const MOST_LINES = 40;
+
+/**
+ * The lines between many brokers would hide all others, so only those of a chosen broker are drawn.
+ * @param {string} name
+ */
+function showsCopies(name) {
+  return brokers.length <= FEW.brokers || state.open.includes(name) || state.picked.includes(name);
+}
 
 /** The flows and the cuts, by the cards that they connect. @param {Scene} scene */
 function linesOf({ time, frame, cuts, peers }) {
@@ -26,20 +38,25 @@ function linesOf({ time, frame, cuts, peers }) {
     const kind = !isServer(from) ? "produced" : isServer(to) ? "copied" : "fetched";
     return (
       lines.get(key) ??
-      lines.set(key, { from, to, kind, records: 0, rate: 0, isCut: false, ends: [start, end] }).get(key)
+      lines.set(key, { from, to, kind, records: 0, rate: 0, acks: 0, isCut: false, ends: [start, end] }).get(key)
     );
   };
   const isCut = new Set(cuts.map((link) => link.join("\n")));
-  const showsCopies = (/** @type {string} */ name) =>
-    brokers.length <= FEW.brokers || state.open.includes(name) || state.picked.includes(name);
   for (const { kind, from, to, records, rate } of flows) {
-    const line =
-      !isCut.has(`${from}\n${to}`) && (kind !== "copied" || showsCopies(from) || showsCopies(to)) && lineOf(from, to);
-    if (line) Object.assign(line, { records: line.records + records, rate: line.rate + rate });
+    if (isCut.has(`${from}\n${to}`) || (kind === "copied" && !showsCopies(from) && !showsCopies(to))) continue;
+    if (kind === "acknowledged") {
+      const line = !isCut.has(`${to}\n${from}`) && lineOf(to, from);
+      if (line) line.acks += records;
+    } else {
+      const line = lineOf(from, to);
+      if (line) Object.assign(line, { records: line.records + records, rate: line.rate + rate });
+    }
   }
   // A link that is cut in both directions is drawn once. Only badges tell of cuts whose lines would hide the cards.
   const hasLines = (/** @type {string} */ name) =>
-    (peers.get(name)?.length ?? 0) <= FEW.cuts && !anchors.get(name)?.closest(".quorum");
+    (peers.get(name)?.length ?? 0) <= FEW.cuts &&
+    !anchors.get(name)?.closest(".quorum") &&
+    (isServer(name) || !isStopped(name));
   for (const [from, to] of cuts.filter((link) => link.every(hasLines))) {
     const line = !(isCut.has(`${to}\n${from}`) && to < from) && lineOf(from, to);
     if (line && line.records === 0) line.isCut = true;
@@ -47,13 +64,26 @@ function linesOf({ time, frame, cuts, peers }) {
   return lines;
 }
 
-/** A line ends at the edge of a card, at the height of its anchor. @param {Element} anchor */
+/**
+ * A line ends at the edge of a card, at the height of its anchor. That of a whole team ends at the team's title, since
+ * the middle of the card is beside one of its members.
+ * @param {Element} anchor
+ */
 function boxOf(anchor) {
-  const [own, card] = [anchor, anchor.closest(".card") ?? anchor].map((element) => element.getBoundingClientRect());
+  const row = anchor.matches("[data-team], .member") ? anchor.querySelector(".title") : null;
+  const [own, card] = [row ?? anchor, anchor.closest(".card") ?? anchor].map((element) =>
+    element.getBoundingClientRect(),
+  );
   return new DOMRect(card.x, own.y, card.width, own.height);
 }
 
-/** A curve between two cards, and its middle. @param {DOMRect} start @param {DOMRect} end @param {string} kind @param {DOMRect} stage */
+/**
+ * A curve between two cards, and its middle.
+ * @param {DOMRect} start
+ * @param {DOMRect} end
+ * @param {string} kind
+ * @param {DOMRect} stage
+ */
 function curve(start, end, kind, stage) {
   const isBeside = start.right < end.left || end.right < start.left;
   const isRightward = start.left < end.left;
@@ -76,21 +106,31 @@ function curve(start, end, kind, stage) {
   };
 }
 
-/** The layer over the cards. Its lines stay in the document, so that their dots move smoothly. @param {HTMLElement} stage */
+/** @param {SVGElement} path @param {number} count */
+function setDots(path, count) {
+  path.classList.toggle("empty", count === 0);
+  path.style.setProperty("--gap", String(120 / Math.max(count, 1)));
+}
+
+/**
+ * The layer over the cards. Its lines stay in the document, so that their dots move smoothly.
+ * @param {HTMLElement} stage
+ */
 function linkLayer(stage) {
   const element = svg("svg", { class: "wires", "aria-hidden": "true" });
   /** @type {Map<string, { group: SVGElement, paths: SVGElement[], cross: SVGElement, line: Line }>} */
   const drawn = new Map();
   /** @param {Line} line */
   const create = (line) => {
-    const paths = ["reach", "wire", "dots"].map((kind) => svg("path", { class: kind, pathLength: 120 }));
+    const paths = ["reach", "wire", "dots", "dots acks"].map((kind) => svg("path", { class: kind, pathLength: 120 }));
     const cross = svg("text", {}, "✕");
     const wire = { group: element.appendChild(svg("g", {}, paths, cross)), paths, cross, line };
     if (report.is_playable)
       wire.group.addEventListener("click", () => update({ picked: [wire.line.from, wire.line.to] }));
     withTip(wire.group, () => {
-      const { rate, isCut } = wire.line;
-      return [`${wire.group.dataset.link?.replace("\n", " → ")}: ${isCut ? "cut" : `${formatNumber(rate)} records/s`}`];
+      const { rate, acks, isCut } = wire.line;
+      const flow = `${formatNumber(rate)} records/s${acks > 0 ? `, and ${formatCount(acks, "ack")} back` : ""}`;
+      return [`${wire.group.dataset.link?.replace("\n", " → ")}: ${isCut ? "cut" : flow}`];
     });
     return wire;
   };
@@ -110,7 +150,8 @@ function linkLayer(stage) {
       wire.group.setAttribute("class", line.isCut ? "severed" : line.kind);
       wire.group.dataset.link = key;
       for (const path of wire.paths) path.setAttribute("d", d);
-      wire.paths[2].style.setProperty("--gap", String(120 / Math.max(dots, 1)));
+      setDots(wire.paths[2], dots);
+      setDots(wire.paths[3], Math.min(line.acks, 2));
       build(wire.cross, { x: middle[0], y: middle[1] }, [line.isCut && "✕"]);
     });
   };

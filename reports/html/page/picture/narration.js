@@ -1,6 +1,24 @@
 // The important moments of a trial, and one sentence on what is happening at any time.
 
-/** Of the moments that are recent together, that with the highest `weight` is told. @typedef {{ time: number, text: string, weight: number }} KeyMoment */
+/** @typedef {{ time: number, text: string, priority: number }} KeyMoment */
+
+/** Of the moments that are recent together, that with the highest priority is told. */
+const PRIORITY = {
+  /** A client retries or gives up, or retention deletes records. */
+  routine: 1,
+  /** A fault ends. */
+  recovery: 2,
+  /** An ISR or a group's assignment changes. */
+  membership: 3,
+  /** Records are duplicated, repeated or reordered. */
+  anomaly: 4,
+  /** A fault begins, or a leader changes. */
+  disruption: 5,
+  /** A partition has no leader, or records leave a replica. */
+  damage: 6,
+  violation: 7,
+  loss: 8,
+};
 
 /** For how many seconds a moment is told. */
 const RECENT = 2.5;
@@ -70,18 +88,22 @@ function faultMoments() {
     ...[...groupBy(outages, ({ from, cause }) => `${from} ${cause}`).values()].map((same) => ({
       time: same[0].from,
       text: same.length > 1 ? `Each of ${names(same)} ${same[0].cause}` : `${names(same)} ${same[0].cause}`,
-      weight: 4,
+      priority: PRIORITY.disruption,
     })),
     ...bursts(ended.filter(({ node, time }) => !outageAt(node, time))).map(({ time, burst }) => ({
       time,
       text: `${names(burst)} ${burst.length > 1 ? "run" : "runs"} again`,
-      weight: 2,
+      priority: PRIORITY.recovery,
     })),
     // A fault's band is rounded, and its events are not.
-    ...others.map(({ from, text }) => ({ time: from + 1e-6, text: `A fault begins: ${text}`, weight: 4 })),
+    ...others.map(({ from, text }) => ({
+      time: from + 1e-6,
+      text: `A fault begins: ${text}`,
+      priority: PRIORITY.disruption,
+    })),
     ...others
       .filter(({ from, to }) => from < to && to < (report.healed_at ?? report.duration))
-      .map(({ to, text }) => ({ time: to + 1e-6, text: `The fault “${text}” ends`, weight: 2 })),
+      .map(({ to, text }) => ({ time: to + 1e-6, text: `The fault “${text}” ends`, priority: PRIORITY.recovery })),
   ];
 }
 
@@ -107,14 +129,25 @@ function leaderMoments() {
     );
     const joined = burst.flatMap(({ before, after }) => after.isr.filter((node) => !before.isr.includes(node)));
     const added = burst.filter(({ before, after }) => after.replicas.some((node) => !before.replicas.includes(node)));
-    if (offline.length > 0) return { time, text: `No leader is left for ${partitions(offline)}`, weight: 5 };
-    if (leaders.size === 1) return { time, text: `${someOf([...leaders])} leads ${partitions(moved)} now`, weight: 4 };
-    if (leaders.size > 1) return { time, text: `${partitions(moved)} have new leaders`, weight: 4 };
-    if (added.length > 0) return { time, text: `New replicas begin to copy ${partitions(added)}`, weight: 3 };
+    if (offline.length > 0)
+      return { time, text: `No leader is left for ${partitions(offline)}`, priority: PRIORITY.damage };
+    if (leaders.size === 1)
+      return { time, text: `${someOf([...leaders])} leads ${partitions(moved)} now`, priority: PRIORITY.disruption };
+    if (leaders.size > 1) return { time, text: `${partitions(moved)} have new leaders`, priority: PRIORITY.disruption };
+    if (added.length > 0)
+      return { time, text: `New replicas begin to copy ${partitions(added)}`, priority: PRIORITY.membership };
     if (left.length > 0)
-      return { time, text: `The ISR of ${partitions(burst)} drops ${someOf(left.map(nodeName))}`, weight: 3 };
+      return {
+        time,
+        text: `The ISR of ${partitions(burst)} drops ${someOf(left.map(nodeName))}`,
+        priority: PRIORITY.membership,
+      };
     if (joined.length > 0)
-      return { time, text: `The ISR of ${partitions(burst)} gains ${someOf(joined.map(nodeName))}`, weight: 3 };
+      return {
+        time,
+        text: `The ISR of ${partitions(burst)} gains ${someOf(joined.map(nodeName))}`,
+        priority: PRIORITY.membership,
+      };
     return [];
   });
 }
@@ -132,23 +165,27 @@ function markMoments() {
         case "lost":
           return {
             time,
-            weight: 6,
+            priority: PRIORITY.loss,
             text: hasOneLeader
               ? `${nodes} leads ${partitions} now, and lacks ${acknowledged}`
               : `${partitions}: ${acknowledged} lost`,
           };
         case "truncated":
-          return { time, weight: 5, text: `${nodes} truncated ${formatCount(count, "record")} of ${partitions}` };
+          return {
+            time,
+            priority: PRIORITY.damage,
+            text: `${nodes} truncated ${formatCount(count, "record")} of ${partitions}`,
+          };
         case "vanished":
           return {
             time,
-            weight: 5,
+            priority: PRIORITY.damage,
             text: `${formatCount(count, "record")} of ${partitions} vanished from the disk of ${nodes}`,
           };
         default:
           return {
             time,
-            weight: 5,
+            priority: PRIORITY.damage,
             text: `The topic ${someOf(burst.map((mark) => topicOf(mark.partition)))} is deleted`,
           };
       }
@@ -180,7 +217,7 @@ function groupMoments() {
         taken.length > 0
           ? `Group ${group} assigns ${partitions} to ${someOf(taken.map(({ name }) => name))}`
           : `Group ${group} removes ${someOf(burst.flatMap((change) => change.gone))}`;
-      return { time, text, weight: 3 };
+      return { time, text, priority: PRIORITY.membership };
     });
   });
 }
@@ -200,7 +237,7 @@ function clientMoments() {
     const rises = film.frames.filter((_, frame) => counts[frame] > (counts[frame - 1] ?? 0));
     return rises
       .filter((time, index) => index === 0 || time - rises[index - 1] > pause)
-      .map((time) => ({ time, text, weight: 1 }));
+      .map((time) => ({ time, text, priority: PRIORITY.routine }));
   };
   const ofClients = teams.flatMap(({ name, programs }) =>
     kinds.flatMap(([what, text]) =>
@@ -236,7 +273,7 @@ function anomalyMoments() {
         records === 1
           ? `A record was ${texts.get(kind)}`
           : `${formatNumber(records)} records were ${texts.get(kind)?.replace("its", "their")}`;
-      return { time: countedAt(at), text, weight: 3.5 };
+      return { time: countedAt(at), text, priority: PRIORITY.anomaly };
     });
   });
   const ofShareGroups = [...groupStates.keys()].flatMap((group) => {
@@ -247,7 +284,7 @@ function anomalyMoments() {
       : {
           time: (first + 1) * step,
           text: `Group ${group} gives up on a record, and a broker writes a dead letter`,
-          weight: 2,
+          priority: PRIORITY.routine,
         };
   });
   return [...ofRecords, ...ofShareGroups];
@@ -257,10 +294,17 @@ function anomalyMoments() {
 function findingMoments() {
   return report.findings
     .filter(({ ruling }) => ruling === "violation")
-    .map(({ time, check, meaning }) => ({ time, text: `A check fails: ${meaning || check}`, weight: 5.5 }));
+    .map(({ time, check, meaning }) => ({
+      time,
+      text: `A check fails: ${meaning || check}`,
+      priority: PRIORITY.violation,
+    }));
 }
 
-/** A few seconds before the fault or the event with which a finding began. @param {{ time: number, witness?: Finding["witness"] }} finding */
+/**
+ * A few seconds before the fault or the event with which a finding began.
+ * @param {{ time: number, witness?: Finding["witness"] }} finding
+ */
 function beforeCause({ time, witness = [] }) {
   const first = Math.min(time, ...witness.map((line) => line.time ?? time));
   const faults = report.faults
@@ -277,24 +321,30 @@ function narrate(time) {
     partitionPoint(keyMoments, (moment) => moment.time <= time),
   );
   const newest = past.at(-1);
-  if (!newest || time - newest.time > RECENT) return sentence(standing(time));
+  if (!newest || time - newest.time > RECENT) {
+    const [cause, waits] = [disruption(time), waitingSends(time)];
+    const told = cause || waits ? [cause, waits] : [lagTrend(time) ?? traffic(time)];
+    return told.flatMap((text) => (text ? sentence(text) : [])).join(" ");
+  }
   const together = past.filter((moment) => moment.time > newest.time - 0.3);
-  return sentence(together.reduce((told, moment) => (moment.weight >= told.weight ? moment : told)).text);
+  return sentence(together.reduce((told, moment) => (moment.priority >= told.priority ? moment : told)).text);
 }
 
-/** @param {number} time */
-function standing(time) {
+/** What keeps the cluster or a group from its normal work, if anything does. @param {number} time */
+function disruption(time) {
   const partitions = partitionsAt(time);
   /** @param {PartitionState[]} some */
   const names = (some) => someOf(some.map(({ partition }) => trace.partitions[partition]));
   const offline = partitions.filter(({ leader }) => leader === null);
   if (time <= loadStart) return "The cluster starts, and creates its topics";
   if (offline.length > 0) return `Nothing can be written to ${names(offline)}, or read from there, without a leader`;
+  const noController = missingController(time);
   for (const node of brokers) {
     const outage = outageAt(node, time);
     const led = outage ? partitions.filter(({ leader }) => leader === node) : [];
     const holdsBack = outage ? partitions.filter(({ isr }) => isr.includes(node)) : [];
     const state = `${nodeName(node)} is ${outage?.state === "down" ? "down" : "frozen"}`;
+    if (led.length > 0 && noController) return `${noController}, so ${names(led)} cannot get another leader`;
     if (led.length > 0) return `${state}, and the controller has not yet chosen another leader for ${names(led)}`;
     if (holdsBack.length > 0)
       return `${state} but still in the ISR of ${names(holdsBack)}, so the high watermark waits`;
@@ -311,7 +361,29 @@ function standing(time) {
         holdsAt(one, time) && one.from < one.to && !trace.outages.some(({ from }) => Math.abs(from - one.from) < 1e-5),
     )
     .at(-1);
-  return fault ? `A fault goes on: ${fault.text}` : (lagTrend(time) ?? traffic(time));
+  return fault ? `A fault goes on: ${fault.text}` : noController;
+}
+
+/** Why no controller can decide anything, if none can. @param {number} time */
+function missingController(time) {
+  const stopped = voters.flatMap((node) => outageAt(node, time) ?? []);
+  if (stopped.length > 0 && 2 * stopped.length >= voters.length) {
+    const states = [...new Set(stopped.map(({ state }) => (state === "down" ? "down" : "frozen")))].join(" or ");
+    const share = `${stopped.length} of ${formatCount(voters.length, "voter")} ${stopped.length > 1 ? "are" : "is"}`;
+    return `There is no controller, since ${share} ${states}`;
+  }
+  return stopped.length > 0 && activeControllerAt(time) === null ? "No controller has been elected yet" : undefined;
+}
+
+/** The producers that hold the most sends, if they have a backlog. @param {number} time */
+function waitingSends(time) {
+  const frame = frameAt(time);
+  const backlogs = teams.map(({ name, programs }) => ({ name, programs, sends: backlogIn(programs, frame) }));
+  const { name, programs, sends } = backlogs.sort((one, other) => other.sends - one.sends).at(0) ?? {};
+  if (!programs || !sends) return undefined;
+  const seconds = Math.round(time - film.frames[lastProgress(programs, frame)]);
+  const since = seconds >= 2 ? `, with no ack for ${formatNumber(seconds)} s` : "";
+  return `In ${name}, ${formatCount(sends, "send")} ${sends > 1 ? "wait" : "waits"}${since}`;
 }
 
 /** The reader whose lag has changed most of late, or else is large. @param {number} time */
@@ -341,7 +413,8 @@ function lagTrend(time) {
       ? `, ${worst[1] === now ? "all" : formatNumber(worst[1])} of them in ${worst[0]}`
       : "";
   if (change === 0) return `${reader} is ${formatCount(now, "record")} behind${where}`;
-  return `${change > 0 ? `${reader} falls behind: its lag grows` : `The lag of ${reader} shrinks`} to ${formatCount(now, "record")}${where}`;
+  const course = change > 0 ? `${reader} falls behind: its lag grows` : `The lag of ${reader} shrinks`;
+  return `${course} to ${formatCount(now, "record")}${where}`;
 }
 
 /** Records a second, over all links. @param {string} kind @param {number} time */
@@ -357,5 +430,6 @@ function traffic(time) {
   if (!trace.picture) return "No leader or assignment has changed lately";
   const [produced, fetched] = [rateOf("produced", time), rateOf("fetched", time)];
   if (produced + fetched === 0) return "No records move";
-  return `Clients send ${formatCount(Math.round(produced), "record")} a second, and fetch ${formatNumber(Math.round(fetched))}`;
+  const [sent, read] = [produced, fetched].map(Math.round);
+  return `Clients send ${formatCount(sent, "record")} a second, and fetch ${formatNumber(read)}`;
 }

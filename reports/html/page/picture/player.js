@@ -31,7 +31,11 @@ function watchFinding(finding) {
   play(beforeCause(finding));
 }
 
-/** The time that follows `time` after so many seconds of playing. It never passes over a key moment. @param {number} time @param {number} seconds */
+/**
+ * The time that follows `time` after so many seconds of playing. It never passes over a key moment.
+ * @param {number} time
+ * @param {number} seconds
+ */
 function advanced(time, seconds) {
   const index = partitionPoint(keyMoments, (moment) => moment.time <= time);
   const quietFrom = (keyMoments[index - 1]?.time ?? loadStart) + RECENT;
@@ -95,7 +99,11 @@ function scrubber() {
   watch(["cursor"], () => (input.value = String(state.cursor)));
   const slots = groupBy(keyMoments, ({ time }) => Math.floor(shareOf(time, wholeTrial) / RESOLUTION));
   const ticks = [...slots.values()].map((slot) =>
-    rule(slot.some(({ weight }) => weight > 5) ? "notch grave" : "notch", slot[0].time, wholeTrial),
+    rule(
+      slot.some(({ priority }) => priority >= PRIORITY.violation) ? "notch grave" : "notch",
+      slot[0].time,
+      wholeTrial,
+    ),
   );
   return html(
     "div",

@@ -14,12 +14,20 @@ const recorded = film.values.map(([what, node, of, first, changes]) => ({ what, 
 const zones = new Map(film.zones);
 const brokers = [...trace.nodes.keys()].filter((node) => trace.nodes[node].role === "broker");
 const controllers = [...trace.nodes.keys()].filter((node) => trace.nodes[node].role === "controller");
+/** The nodes that ever took part in an election of the metadata quorum. */
+const voters = [...quorumStates].flatMap(([node, changes]) =>
+  changes.some(({ role }) => ["Leader", "Follower", "Candidate"].includes(role)) ? node : [],
+);
 const nodesByName = new Map(trace.nodes.map(({ name }, node) => [name, node]));
 /** The partitions that clients write to, in the order of their names. */
 const shownPartitions = [...partitionStates.keys()]
   .filter((partition) => !trace.partitions[partition]?.startsWith("__"))
   .sort((one, other) => one - other);
 const partitionMarks = groupBy(film.marks, (mark) => mark.partition);
+const partitionPositions = groupBy(
+  recorded.filter(({ what }) => what === "position"),
+  ({ of }) => of,
+);
 const readerLags = groupBy(report.lags, (lag) => lag.reader);
 
 /** Each recorded number in every frame. A recreated topic has several for one key, of which only one is not 0. */
@@ -51,6 +59,9 @@ const programNodes = groupBy(
   programOf,
 );
 const teams = findTeams();
+
+/** Cards, lines and the narration all ask for the flows of the same frame. @type {{ frame: number, flows: Flow[] }} */
+let lastFlows = { frame: -1, flows: [] };
 
 /** @param {PartitionIndex} partition */
 function topicOf(partition) {
@@ -109,6 +120,54 @@ function countIn(what, program, frame) {
   return (programNodes.get(program) ?? []).reduce((sum, node) => sum + valueIn(what, node, null, frame), 0);
 }
 
+/** How far each reader has come in a partition. @param {PartitionIndex} partition @param {number} frame */
+function positionsIn(partition, frame) {
+  return [...new Set(partitionPositions.get(partition)?.map(({ node }) => node))].map((node) => {
+    const program = programOf(node);
+    const group = teams.find(({ programs }) => programs.includes(program))?.groups.at(0);
+    return { reader: group ? `group ${group}` : program, offset: valueIn("position", node, partition, frame) };
+  });
+}
+
+/** The sends that wait in some programs. @param {string[]} programs @param {number} frame */
+function waitingIn(programs, frame) {
+  return programs.reduce((sum, program) => sum + countIn("waiting", program, frame), 0);
+}
+
+/**
+ * The same, or 0 if they are only the sends that are on their way: no more than the programs send in a second.
+ * @param {string[]} programs
+ * @param {number} frame
+ */
+function backlogIn(programs, frame) {
+  const waiting = waitingIn(programs, frame);
+  if (waiting === 0 || film.frames[frame] - film.frames[lastEmpty(programs, frame)] < 1) return 0;
+  const sent = flowsIn(frame).filter(({ kind, from }) => kind === "produced" && programs.includes(from));
+  return waiting > sent.reduce((sum, { rate }) => sum + rate, 0) ? waiting : 0;
+}
+
+/** The last frame, up to this one, in which no send waited. @param {string[]} programs @param {number} frame */
+function lastEmpty(programs, frame) {
+  while (frame > 0 && waitingIn(programs, frame) > 0) frame--;
+  return frame;
+}
+
+/**
+ * The last frame in which the programs got an ack, or waited for none.
+ * @param {string[]} programs
+ * @param {number} frame
+ */
+function lastProgress(programs, frame) {
+  const acks = recorded.filter(
+    ({ what, of }) => what === "acknowledged" && of !== null && programs.includes(programOf(of)),
+  );
+  /** @param {number} index */
+  const total = (index) => acks.reduce((sum, { node, of }) => sum + valueIn("acknowledged", node, of, index), 0);
+  const [empty, now] = [lastEmpty(programs, frame), total(frame)];
+  while (frame > empty && total(frame - 1) === now) frame--;
+  return frame;
+}
+
 /** The frame from which rates are measured. It never lies before a fault's start or end. @param {number} frame */
 function frameBefore(frame) {
   const time = film.frames[frame];
@@ -118,11 +177,16 @@ function frameBefore(frame) {
 
 /** The records that moved in about the second before a frame. @param {number} frame @returns {Flow[]} */
 function flowsIn(frame) {
-  if (frame < 1) return [];
+  if (lastFlows.frame !== frame) lastFlows = { frame, flows: frame < 1 ? [] : measureFlows(frame) };
+  return lastFlows.flows;
+}
+
+/** @param {number} frame @returns {Flow[]} */
+function measureFlows(frame) {
   const before = Math.min(frameBefore(frame), frame - 1);
   const seconds = film.frames[frame] - film.frames[before];
   return recorded.flatMap(({ what, node, of }) => {
-    if (of === null || !["produced", "copied", "fetched"].includes(what)) return [];
+    if (of === null || !["produced", "acknowledged", "copied", "fetched"].includes(what)) return [];
     const records = valueIn(what, node, of, frame) - valueIn(what, node, of, before);
     return records > 0
       ? { kind: what, from: programOf(node), to: programOf(of), records, rate: records / seconds }
@@ -171,13 +235,25 @@ function shareSeries(chart, group) {
   return report.series.find((series) => series.chart === chart && series.name === `group ${group}`);
 }
 
-/** The records that brokers have redelivered to a team's share groups, or dead-lettered. @param {"dead" | "redelivered"} chart @param {Team} team @param {number} time */
+/**
+ * The records that brokers have redelivered to a team's share groups, or dead-lettered.
+ * @param {"dead" | "redelivered"} chart
+ * @param {Team} team
+ * @param {number} time
+ */
 function shareCountAt(chart, { groups }, time) {
   const series = groups.flatMap((group) => shareSeries(chart, group) ?? []);
   return series.reduce((sum, { step, values }) => sum + (sampleAt(values, step, time) ?? 0), 0);
 }
 
-/** The last of some values that were read at the end of each `step`. @template T @param {T[]} values @param {number} step @param {number} time @returns {T | undefined} */
+/**
+ * The last of some values that were read at the end of each `step`.
+ * @template T
+ * @param {T[]} values
+ * @param {number} step
+ * @param {number} time
+ * @returns {T | undefined}
+ */
 function sampleAt(values, step, time) {
   return values[Math.min(Math.floor(time / step + 1e-9), values.length) - 1];
 }
@@ -187,7 +263,12 @@ function readersOf(team) {
   return (team.groups.length > 0 ? team.groups : [team.name]).filter((reader) => readerLags.has(reader));
 }
 
-/** The partitions that the coordinators have assigned to a program. @param {Team} team @param {string} program @param {number} time */
+/**
+ * The partitions that the coordinators have assigned to a program.
+ * @param {Team} team
+ * @param {string} program
+ * @param {number} time
+ */
 function assignmentAt(team, program, time) {
   return team.groups.flatMap((group) => {
     const members = latest(groupStates.get(group), time)?.members.filter((member) => member.name === program) ?? [];

@@ -1,6 +1,16 @@
 // The picture of the cluster at the cursor: producers, brokers in their zones, and readers.
 
-/** Asks the page of `trial play`, which embeds this one, for a fault at the cursor. @param {string} action @param {string[]} names @param {string} seconds */
+/**
+ * So that the picture fits a small window, `trial play` draws more replicas than these smaller, and without numbers.
+ */
+const DENSITIES = { crowded: 6, packed: 18 };
+
+/**
+ * Asks the page of `trial play`, which embeds this one, for a fault at the cursor.
+ * @param {string} action
+ * @param {string[]} names
+ * @param {string} seconds
+ */
 function askForFault(action, names, seconds) {
   const targets = names.map((name) => (programNodes.has(name) ? `client ${name}` : name));
   parent.postMessage(
@@ -34,8 +44,7 @@ function faultBar() {
         .map((name) => html("option", {}, name)),
     );
     peers.addEventListener("change", () => update({ picked: [picked[0], peers.value] }));
-    if (picked.length === 0)
-      fill(element, note("Move the cursor, and then click a broker, a client or a link to break it there."));
+    if (picked.length === 0) fill(element, note("Click a broker, a client or a link to break it at the cursor."));
     else if (picked.length === 1)
       fill(
         element,
@@ -80,16 +89,28 @@ function pictureLegend() {
     return note("This trial was stored without offsets and traffic. Replay it with --out to see those too.");
   /** @param {string} kind @param {string} text */
   const item = (kind, text) => html("span", {}, html("i", { class: kind }), text);
+  const copies = item("copied dot", "replicate");
+  watch(["open", "picked"], () => (copies.hidden = !brokers.map(nodeName).some(showsCopies)));
   return html(
     "div",
     { class: "key" },
     item("produced dot", "produce"),
-    item("copied dot", "replicate"),
+    recorded.some(({ what }) => what === "acknowledged") && item("acks dot", "ack"),
+    copies,
     item("fetched dot", "fetch"),
     item("committed", "below the high watermark (HW)"),
     item("uncommitted", "above it"),
+    partitionPositions.size > 0 && item("position", "a reader's offset"),
     asOf,
   );
+}
+
+/** The most replicas that the brokers have at once, if all partitions have their most together. */
+function mostReplicas() {
+  const factors = shownPartitions.map((partition) =>
+    (partitionStates.get(partition) ?? []).reduce((most, { replicas }) => Math.max(most, replicas.length), 0),
+  );
+  return factors.reduce((sum, factor) => sum + factor, 0);
 }
 
 function pictureView() {
@@ -115,6 +136,8 @@ function pictureView() {
     column("Brokers", ofControllers.length > 0 && html("div", { class: "quorum" }, elements(ofControllers)), byZone),
     column(readers.length > 0 ? "Consumers" : "", elements(readers)),
   );
+  const replicas = mostReplicas();
+  for (const [density, most] of Object.entries(DENSITIES)) stage.classList.toggle(density, replicas > most);
   const links = linkLayer(stage);
   stage.append(links.element);
   const [clock, told, counts] = [
@@ -146,10 +169,9 @@ function pictureView() {
   return section(
     "picture",
     "Picture",
-    [playerTools()],
-    scrubber(),
+    [report.is_playable && faultBar(), playerTools()],
+    !report.is_playable && scrubber(),
     html("p", { class: "narration" }, clock, told, counts),
-    report.is_playable && faultBar(),
     stage,
     pictureLegend(),
   );

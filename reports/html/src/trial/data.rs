@@ -8,6 +8,7 @@ use reports::checked::{Checked, Comparison};
 use reports::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use reports::escape::relative_path;
 use reports::numbers::{counted, thousands};
+use reports::outcome::Outcome;
 use reports::record::{FindingLine, Miss, RunRecord, Totals};
 use reports::table::Table;
 use reports::verdict::Word;
@@ -33,7 +34,9 @@ pub(crate) struct Data<'a> {
     version: &'a str,
     digest: &'a str,
     quirks: Vec<String>,
-    pub verdict: Word,
+    pub outcome: String,
+    severity: &'static str,
+    verdict: Word,
     pub signature: Option<&'a str>,
     pub evidence: &'a str,
     checked: Option<String>,
@@ -180,7 +183,10 @@ impl<'a> Data<'a> {
                 to: rounded(band.to),
             })
         });
+        let outcome = Outcome::of_record(record);
         Data {
+            outcome: outcome.to_string(),
+            severity: page::severity_class(outcome.severity),
             scenario: &record.scenario,
             teaches: &record.teaches,
             seed: record.seed.to_string(),
