@@ -19,7 +19,11 @@ function scratch(name) {
   return folder;
 }
 
-/** Runs `trial` in the repository's root, and returns its output. @param {number} status The expected exit code. @param {string[]} args */
+/**
+ * Runs `trial` in the repository's root, and returns its output.
+ * @param {number} status The expected exit code.
+ * @param {string[]} args
+ */
 function trial(status, ...args) {
   const result = spawnSync(TRIAL, args, { cwd: ROOT, encoding: "utf8", maxBuffer: Infinity });
   assert.equal(result.status, status, `trial ${args.join(" ")}\n${result.stdout.slice(-5000)}${result.stderr}`);
@@ -35,7 +39,12 @@ function findReport(folder) {
   return path.join(folder, files.sort((one, other) => one.length - other.length)[0]);
 }
 
-/** Runs a verb of `trial` on one seed, 0 by default, and returns its report. @param {string} name @param {number} status @param {string[]} args */
+/**
+ * Runs a verb of `trial` on one seed, 0 by default, and returns its report.
+ * @param {string} name
+ * @param {number} status
+ * @param {string[]} args
+ */
 function makeReport(name, status, ...args) {
   const folder = scratch(name);
   trial(status, ...args, ...(args.includes("--seed") ? [] : ["--seed", "0"]), "--out", folder);
@@ -117,7 +126,7 @@ async function play(browser, args, use) {
   const ended = once(server, "exit");
   const stop = () => (server.kill("SIGINT"), ended);
   // With reduced motion, the picture does not start to play by itself.
-  const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, reducedMotion: "reduce" });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" });
   /** @type {string[]} */
   const problems = [];
   try {
@@ -135,7 +144,8 @@ async function play(browser, args, use) {
 }
 
 /**
- * Does something on the page of `trial play`, and waits for the new report. Returns the milliseconds from the last click.
+ * Does something on the page of `trial play`, and waits for the new report. Returns the milliseconds from the last
+ * click.
  * @param {import("playwright-core").Page} page
  * @param {() => Promise<unknown>} act
  */
@@ -160,6 +170,11 @@ async function changed(page, act) {
   return wait.evaluate(({ drawn }) => drawn);
 }
 
+/** Waits until `trial play` has run all the seeds of its scenario. @param {import("playwright-core").Page} page */
+function seedsTried(page) {
+  return page.locator("#results [data-count=lost] td:last-child", { hasText: /\/20$/ }).waitFor();
+}
+
 module.exports = {
   ROOT,
   changed,
@@ -169,6 +184,7 @@ module.exports = {
   play,
   readData,
   scratch,
+  seedsTried,
   settle,
   trial,
   visit,

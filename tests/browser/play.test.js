@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, test } = require("node:test");
-const { changed, launch, play, scratch, trial } = require("./harness.js");
+const { changed, launch, play, scratch, seedsTried, trial } = require("./harness.js");
 
 /** @typedef {import("playwright-core").Page} Page */
 
@@ -17,6 +17,8 @@ topics = [{ name = "orders", partitions = 3, config = { "min.insync.replicas" = 
 producers = [{ name = "shop", count = 4, topic = "orders", rate = 50, keys = { distribution = "uniform", count = 1000 } }]
 workers = [{ name = "billing", count = 3, topics = ["orders"], processing = "10ms" }]
 `;
+
+const TOUR = "Scenario of the tour";
 
 /** @type {import("playwright-core").Browser} */
 let browser;
@@ -33,6 +35,21 @@ const counts = async (page, name) =>
   (await page.locator(`#results [data-count='${name}'] .number`).allInnerTexts()).map((text) =>
     Number(text.replaceAll(",", "")),
   );
+/** @param {Page} page @param {string} name */
+const shares = (page, name) => page.locator(`#results [data-count='${name}'] .share`).allInnerTexts();
+/**
+ * The texts of the elements whose top or bottom is scrolled away or covered.
+ * @param {Page} page
+ * @param {string} selector
+ */
+const outOfView = (page, selector) =>
+  page.locator(selector).evaluateAll((elements) => {
+    const hidden = elements.filter((element) => {
+      const { left, top, bottom } = element.getBoundingClientRect();
+      return [top + 2, bottom - 2].some((y) => !element.contains(document.elementFromPoint(left + 4, y)));
+    });
+    return elements.length > 0 ? hidden.map((element) => element.textContent) : ["no element"];
+  });
 /** @param {Page} page @param {string} label @param {string} value */
 const choose = (page, label, value) => changed(page, () => page.getByLabel(label, { exact: true }).selectOption(value));
 /** @param {Page} page @param {string} name */
@@ -42,8 +59,7 @@ test("without typing: lose records, cure that, heat a key, salt it, and keep the
   play(browser, [file], async (page) => {
     const report = page.frameLocator("iframe");
     await choose(page, "producer shop: acks", "1");
-    const scrubber = report.getByRole("slider", { name: "Time" });
-    await scrubber.click({ position: { x: ((await scrubber.boundingBox())?.width ?? 0) * 0.3, y: 8 } });
+    await report.getByRole("slider", { name: "Time" }).fill("13");
     await report.locator(".card:has(.replica.leads) .pick").first().click();
     await changed(page, () => report.getByRole("button", { name: "Crash", exact: true }).click());
     const [intact, lost] = await counts(page, "lost");
@@ -99,15 +115,144 @@ test("a link is cut by a click, and undo brings the text back with its comments"
 test("the tour opens with a lesson, and twenty seeds say how often it holds", () =>
   play(browser, [], async (page) => {
     assert.equal(await page.locator(".top option").count(), 16);
-    await choose(page, "Scenario of the tour", "tour/09-retries-duplicate");
+    await choose(page, TOUR, "tour/09-retries-duplicate");
     assert.match(await page.locator("#lesson").innerText(), /writes its records twice/);
-    await page.getByRole("button", { name: "Try 20 seeds" }).click();
-    assert.match(await page.locator("#seeds p").innerText(), /^duplicated in \d+ of 20 seeds/);
+    await seedsTried(page);
+    assert.match((await shares(page, "duplicated"))[0], /^[1-9]\d*\/20$/);
+    await page.getByText("Each seed").click();
     await changed(page, () => page.locator("#seeds").getByRole("button", { name: "7", exact: true }).click());
     assert.match(await page.locator("#file .command").innerText(), /--seed 7/);
     await changed(page, () => page.getByLabel("producer checkout: idempotence").click());
-    assert.deepEqual([await page.locator("#lesson p").count(), await page.locator("#seeds").innerText()], [0, ""]);
+    assert.equal(await page.locator("#lesson p").count(), 0);
     assert.match(await page.locator(".differences").innerText(), /^- .*"enable.idempotence" = false.*\n\+ /);
+    await seedsTried(page);
+    assert.equal((await shares(page, "duplicated"))[1], "0/20");
+  }));
+
+test("further seeds wait for the picture, and a change ends them", () =>
+  play(browser, [file], async (page) => {
+    /** @type {string[]} */
+    const routes = [];
+    await page.waitForRequest(/seeds$/);
+    page.on("request", (request) => routes.push(request.url().split("/")[4]));
+    await choose(page, "producer shop: acks", "1");
+    assert.deepEqual(routes.slice(routes.indexOf("run")).slice(0, 2), ["run", "reports"]);
+    const next = await page.waitForRequest(/seeds$/);
+    assert.deepEqual(
+      [next.postDataJSON().seed, next.postDataJSON().text, await page.locator("iframe.loading").count()],
+      ["0", await page.locator("textarea").inputValue(), 0],
+    );
+  }));
+
+test("the results are in view after every control", () =>
+  play(browser, ["shipped:tour/04-consumer-dies"], async (page) => {
+    const labels = await page
+      .locator("fieldset [aria-label]")
+      .evaluateAll((all) => all.map((one) => one.ariaLabel ?? ""));
+    for (const added of ["backpressure", "compound key", "linger.ms", "batch.size", "compression"]) {
+      assert.ok(labels.includes(`producer checkout: ${added}`), added);
+    }
+    for (const label of labels) {
+      const control = page.getByLabel(label, { exact: true });
+      const others = await control.locator("option:not(:checked)").allTextContents();
+      await control.scrollIntoViewIfNeeded();
+      await changed(page, () =>
+        others.length > 0 ? control.selectOption(others[others.length >> 1]) : control.click(),
+      );
+      assert.deepEqual(await outOfView(page, "#results .outcome, #results tr, #results figure, #notes p"), [], label);
+      assert.equal((await counts(page, "lost")).length, 2, label);
+      await press(page, "Undo");
+    }
+  }));
+
+test("every scenario of the tour fits the window at every moment, with one time bar", () =>
+  play(browser, [], async (page) => {
+    const report = page.frameLocator("iframe");
+    const misfits = [];
+    for (const name of await page.locator(".top option").allTextContents()) {
+      await choose(page, TOUR, name);
+      assert.deepEqual(await outOfView(page, "#results .outcome, #results tr, #results figure, #lesson p"), [], name);
+      assert.equal(await report.locator(".scrubber, .overview").count(), 1);
+      const [width, height] = await report
+        .getByRole("slider", { name: "Time" })
+        .evaluate((/** @type {HTMLInputElement} */ slider) => {
+          let bottom = 0;
+          for (let time = 0; time <= Number(slider.max); time += 1) {
+            slider.value = String(time);
+            slider.dispatchEvent(new Event("input"));
+            bottom = Math.max(bottom, document.getElementById("picture")?.getBoundingClientRect().bottom ?? Infinity);
+          }
+          return [document.documentElement.scrollWidth - innerWidth, bottom - innerHeight];
+        });
+      if (width > 0 || height > 0) misfits.push(`${name}: ${width} px too wide, ${height} px too high`);
+    }
+    assert.deepEqual(misfits, []);
+  }));
+
+test("committing before processing shows its loss at once, and the download fails", () =>
+  play(browser, ["shipped:tour/04-consumer-dies"], async (page) => {
+    await choose(page, "workers billing: commit", "before processing");
+    assert.match(await page.locator("#results .outcome").innerText(), /^\d+ skipped/);
+    await changed(page, () => page.getByLabel("forbid: skipped").click());
+    assert.match(await page.frameLocator("iframe").locator("header .outcome").innerText(), /^FAILED: \d+ skipped/);
+    const [download] = await Promise.all([
+      page.waitForEvent("download"),
+      page.getByRole("button", { name: "Download" }).click(),
+    ]);
+    const saved = path.join(scratch("play"), download.suggestedFilename());
+    await download.saveAs(saved);
+    assert.match(fs.readFileSync(saved, "utf8"), /^seeds = "0..20"$/m);
+    trial(1, "run", saved, "--no-keep", "--strict");
+  }));
+
+test("acks there and back gives the first trial, and a forbid that is met by luck says so", () =>
+  play(browser, [file], async (page) => {
+    await changed(page, () => page.getByLabel("forbid: lost").click());
+    const digest = await page.locator("#digest").innerText();
+    await choose(page, "producer shop: acks", "1");
+    assert.match(await page.locator("#notes").innerText(), /idempotence on → off.*acks=1 in shop does not promise/s);
+    await page.reload();
+    await page.locator("iframe:not(.loading)").waitFor();
+    await choose(page, "producer shop: acks", "all");
+    assert.equal(await page.locator("#digest").innerText(), digest);
+  }));
+
+test("another library keeps the acks that the tour's file states", () =>
+  play(browser, [], async (page) => {
+    await choose(page, "producer checkout: library", "sarama");
+    assert.equal(await page.getByLabel("producer checkout: acks").inputValue(), "all");
+  }));
+
+test("without a quorum, the picture says that there is no controller, and shows the sends that wait", () =>
+  play(browser, ["shipped:tour/01-crash-acks-all"], async (page) => {
+    const report = page.frameLocator("iframe");
+    await report.getByRole("slider", { name: "Time" }).fill("9");
+    assert.equal(await report.locator(".waiting").count(), 0);
+    assert.ok((await report.locator(".wires .acks:not(.empty)").count()) > 0);
+    await report.getByRole("slider", { name: "Time" }).fill("15");
+    await report.locator("[data-node='broker 2'] .pick").click();
+    await changed(page, () => report.getByRole("button", { name: "Crash", exact: true }).click());
+    await report.getByRole("slider", { name: "Time" }).fill("26");
+    const told = await report.locator(".told").innerText();
+    assert.match(told, /^There is no controller, since 2 of 3 voters are down.* 6,\d{3} sends wait, .* for 16 s\.$/);
+    assert.equal(await report.locator(".member .waiting").count(), 8);
+  }));
+
+test("with twelve brokers, no line ends beside a dead consumer, and the legend has only what is drawn", () =>
+  play(browser, ["shipped:tour/04-consumer-dies"], async (page) => {
+    const report = page.frameLocator("iframe");
+    await choose(page, "cluster: brokers", "12");
+    await report.getByRole("slider", { name: "Time" }).fill("24");
+    const ends = await report.locator(".wires .fetched .wire").evaluateAll((/** @type {SVGPathElement[]} */ wires) =>
+      wires.map((wire) => {
+        const end = wire.getPointAtLength(wire.getTotalLength()).matrixTransform(wire.getScreenCTM() ?? undefined);
+        return document.elementFromPoint(end.x + 20, end.y)?.closest(".title")?.firstChild?.textContent;
+      }),
+    );
+    assert.deepEqual(new Set(ends), new Set(["billing"]));
+    assert.doesNotMatch(await report.locator(".key").innerText(), /replicate/);
+    await report.locator(".card:has(.squares .leads) .pick").last().click();
+    assert.match(await report.locator(".key").innerText(), /replicate/);
   }));
 
 test("an error selects its line, and the text outlives a reload and the server", () =>

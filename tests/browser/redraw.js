@@ -2,7 +2,7 @@
 "use strict";
 
 const path = require("node:path");
-const { changed, launch, play, scratch, trial } = require("./harness.js");
+const { changed, launch, play, scratch, seedsTried, trial } = require("./harness.js");
 
 const SCENARIOS = ["01-crash-acks-all", "05-hot-key", "11-dead-letters", "14-scale-out"];
 const ROUNDS = 7;
@@ -16,6 +16,8 @@ async function main() {
     await play(browser, [`shipped:tour/${name}`], async (page) => {
       const [redraws, runs] = /** @type {number[][]} */ ([[], []]);
       const file = path.join(scratch("redraw"), `${name}.toml`);
+      // The rounds stay among these seeds, so no others run beside what is measured.
+      await seedsTried(page);
       for (let round = 0; round < ROUNDS; round++) {
         redraws.push(await changed(page, () => page.getByRole("button", { name: "Another seed" }).click()));
         const [download] = await Promise.all([
@@ -24,7 +26,7 @@ async function main() {
         ]);
         await download.saveAs(file);
         const start = performance.now();
-        trial(0, "run", file, "--no-plots", "--keep", "--out", scratch("redraw/out"));
+        trial(0, "run", file, "--seed", String(round + 1), "--no-plots", "--keep", "--out", scratch("redraw/out"));
         runs.push(performance.now() - start);
       }
       const [redraw, run] = [median(redraws), median(runs)];

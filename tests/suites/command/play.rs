@@ -16,6 +16,11 @@ pub const TESTS: &[(&str, Test)] = tests![
     text_from_the_page_starts_no_program_and_reads_no_file,
     play_refuses_a_run_beyond_its_limits,
     a_new_change_cancels_the_last,
+    undoing_an_edit_of_the_tour_gives_the_first_scenario,
+    undoing_an_edit_of_a_generated_scenario_gives_the_first,
+    undoing_an_edit_keeps_the_others_and_restores_the_text,
+    another_library_keeps_the_settings_that_the_file_states,
+    play_says_when_a_forbid_is_met_by_luck,
 ];
 
 const SHOP: &str = r#"duration = "10s"
@@ -33,7 +38,11 @@ struct Server {
 impl Server {
     fn start(place: &Place) -> Server {
         place.write("shop.toml", SHOP);
-        let mut command = place.command("play shop.toml --no-open");
+        Server::of(place, "play shop.toml --no-open")
+    }
+
+    fn of(place: &Place, line: &str) -> Server {
+        let mut command = place.command(line);
         let mut process = command
             .env("TRIAL_STAND_IN", "real")
             .stdout(Stdio::piped())
@@ -66,12 +75,33 @@ impl Server {
     }
 
     fn ask(&self, route: &str, text: &str, change: &Value) -> TcpStream {
-        let body = json!({ "name": "shop", "text": text, "seed": "3", "change": change }).to_string();
+        self.post(route, &json!({ "text": text }), change)
+    }
+
+    /// Sends a change of the scenario that `last` has, as the page does.
+    fn post(&self, route: &str, last: &Value, change: &Value) -> TcpStream {
+        let (text, history) = (&last["text"], &last["history"]);
+        let body = json!({ "name": "shop", "text": text, "history": history, "seed": "3", "change": change });
         self.send(
             &format!("POST /{}/{route}", self.token),
             &format!("Host: {}", self.host),
-            &body,
+            &body.to_string(),
         )
+    }
+
+    fn edit(&self, last: &Value, change: &Value) -> Result<Value, String> {
+        match response(self.post("edit", last, change)) {
+            (200, body) => Ok(serde_json::from_str(&body).unwrap()),
+            (_, refusal) => Err(refusal),
+        }
+    }
+
+    /// The scenarios that the page offers.
+    fn choices(&self) -> Vec<Value> {
+        let line = format!("GET /{}/", self.token);
+        let (_, page) = response(self.send(&line, &format!("Host: {}", self.host), ""));
+        let (_, data) = page.split_once(r#"id="data">"#).unwrap();
+        serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()
     }
 
     fn run(&self, text: &str, change: &Value) -> (u16, Value) {
@@ -100,6 +130,17 @@ fn response(mut stream: TcpStream) -> (u16, String) {
     (head[9..12].parse().unwrap(), body.to_owned())
 }
 
+fn set(owner: &str, label: &str, value: &str) -> Value {
+    json!({ "kind": "set", "owner": owner, "label": label, "value": value })
+}
+
+fn value_of<'a>(answer: &'a Value, owner: &str, label: &str) -> &'a Value {
+    let mut controls = answer["controls"].as_array().unwrap().iter();
+    &controls
+        .find(|one| one["owner"] == owner && one["label"] == label)
+        .unwrap()["value"]
+}
+
 fn play_ends_in_a_file_with_the_same_digest(place: &Place) {
     let server = Server::start(place);
     let crash = json!({ "kind": "add-fault", "action": "crash", "targets": ["broker 2"], "at": 4.5, "seconds": 2 });
@@ -114,14 +155,14 @@ fn play_ends_in_a_file_with_the_same_digest(place: &Place) {
     for run in [calm, crashed] {
         place.write("kept.toml", run["file"]["text"].as_str().unwrap());
         let lines = place.real("run kept.toml --json --no-keep").ended(0).json();
-        assert_eq!((&lines[0]["seed"], &lines[0]["digest"]), (&json!(3), &run["digest"]));
+        assert_eq!(lines.len(), 20, "the file keeps the seeds that the page tries");
+        assert_eq!((&lines[3]["seed"], &lines[3]["digest"]), (&json!(3), &run["digest"]));
     }
 }
 
 fn play_keeps_draws_or_says_that_it_fixes_them(place: &Place) {
     let server = Server::start(place);
     let drawn = SHOP.replace("rate = 10", "rate = { choose = [5, 10] }");
-    let set = |owner, label, value| json!({ "kind": "set", "owner": owner, "label": label, "value": value });
     let (_, strict) = server.run(&drawn, &set("forbid", "lost", "true"));
     assert_eq!(strict["text"], format!("forbid = [\"lost\"]\n{drawn}"));
     let (_, fixed) = server.run(&drawn, &set("topic orders", "partitions", "2"));
@@ -204,6 +245,119 @@ fn a_new_change_cancels_the_last(place: &Place) {
         &SHOP.replace("10s", "3000s").replace("rate = 10", "rate = 100"),
         &Value::Null,
     );
+    let (status, refusal) = response(server.ask("seeds", SHOP, &Value::Null));
+    assert!(
+        status == 409 && refusal.contains("other trials are running"),
+        "{refusal}"
+    );
     assert_eq!(server.run(SHOP, &Value::Null).0, 200);
     assert_eq!(response(long).0, 409);
+}
+
+fn undoing_an_edit_of_the_tour_gives_the_first_scenario(place: &Place) {
+    let server = Server::of(place, "play --no-open");
+    assert_edits_are_undone(&server, &server.choices());
+}
+
+fn undoing_an_edit_of_a_generated_scenario_gives_the_first(place: &Place) {
+    let generated = |seed| json!({ "name": seed, "text": tests::ordinary::scenario_with_incident(seed) });
+    assert_edits_are_undone(&Server::start(place), &Vec::from_iter((1..9).map(generated)));
+}
+
+/// Sets each control to each of its values, and back. An equal scenario has an equal result, so no trial runs.
+fn assert_edits_are_undone(server: &Server, choices: &[Value]) {
+    let in_full = |answer: &Value| {
+        let parsed = sim::scenario::parse::parse("shop", "shop.toml", answer["text"].as_str().unwrap());
+        parsed.unwrap().scenario.case(3).write().to_string()
+    };
+    let (mut edits, mut broken) = (0, Vec::new());
+    for choice in choices {
+        let first = server.edit(choice, &Value::Null).unwrap();
+        let expected = in_full(&first);
+        for control in first["controls"].as_array().unwrap() {
+            let [owner, label, original] = ["owner", "label", "value"].map(|key| control[key].as_str().unwrap());
+            let values = control["values"].as_array().unwrap().iter().filter_map(Value::as_str);
+            for value in values.filter(|value| *value != original) {
+                // A refused edit, such as fewer brokers than replicas, changes nothing.
+                let Ok(edited) = server.edit(&first, &set(owner, label, value)) else {
+                    continue;
+                };
+                edits += 1;
+                let mut controls = edited["controls"].as_array().unwrap().iter();
+                let offered = controls.find(|one| one["owner"] == owner && one["label"] == label);
+                let problem = match server.edit(&edited, &set(owner, label, original)) {
+                    _ if !offered.unwrap()["values"]
+                        .as_array()
+                        .unwrap()
+                        .contains(&original.into()) =>
+                    {
+                        "is not offered"
+                    }
+                    Err(_) => "is refused",
+                    Ok(undone) if in_full(&undone) != expected => "gives another scenario",
+                    Ok(_) => continue,
+                };
+                let name = &choice["name"];
+                broken.push(format!("{name}, {owner}, {label}: after {value}, {original} {problem}"));
+            }
+        }
+    }
+    assert!(edits > 50 * choices.len(), "only {edits} edits were accepted");
+    assert!(
+        broken.is_empty(),
+        "{}\n{} of {edits} edits",
+        broken.join("\n"),
+        broken.len()
+    );
+}
+
+fn undoing_an_edit_keeps_the_others_and_restores_the_text(place: &Place) {
+    let server = Server::start(place);
+    let first = json!({ "text": format!("# A comment.\n{SHOP}") });
+    let mut last = first.clone();
+    for (label, value, acks, is_idempotent) in [
+        ("acks", "1", "1", "false"),
+        ("compression", "zstd", "1", "false"),
+        ("idempotence", "true", "all", "true"),
+        ("acks", "0", "0", "false"),
+        ("acks", "all", "all", "true"),
+        // The last choice of `acks` stays.
+        ("idempotence", "false", "all", "false"),
+    ] {
+        last = server.edit(&last, &set("producer shop", label, value)).unwrap();
+        let values = ["acks", "idempotence"].map(|label| value_of(&last, "producer shop", label));
+        assert_eq!(values, [acks, is_idempotent], "after {label}={value}");
+    }
+    assert_eq!(value_of(&last, "producer shop", "compression"), "zstd");
+    for (label, value) in [("idempotence", "true"), ("compression", "none")] {
+        last = server.edit(&last, &set("producer shop", label, value)).unwrap();
+    }
+    assert_eq!(last["text"], first["text"]);
+}
+
+fn another_library_keeps_the_settings_that_the_file_states(place: &Place) {
+    let server = Server::of(place, "play --no-open");
+    let stated = json!({ "text": SHOP.replace("rate = 10", "rate = 10, config = { acks = 'all' }") });
+    for (first, producer, acks) in [
+        (&json!({ "text": SHOP }), "producer shop", "1"),
+        (&stated, "producer shop", "all"),
+        (&server.choices()[0], "producer checkout", "all"),
+    ] {
+        // This edit rewrites the text without the values that are defaults.
+        let edited = server.edit(first, &set("topic orders", "partitions", "2")).unwrap();
+        let sarama = server.edit(&edited, &set(producer, "library", "sarama")).unwrap();
+        assert_eq!(value_of(&sarama, producer, "acks"), acks, "{}", first["text"]);
+    }
+}
+
+fn play_says_when_a_forbid_is_met_by_luck(place: &Place) {
+    let server = Server::start(place);
+    let strict = format!("forbid = ['lost']\n{SHOP}");
+    let notes = |change: &Value| server.run(&strict, change).1["notes"].to_string();
+    assert!(!notes(&Value::Null).contains("does not promise"));
+    let hasty = notes(&set("producer shop", "acks", "1"));
+    assert!(
+        hasty.contains("no record was lost, but acks=1 in shop does not promise that"),
+        "{hasty}"
+    );
 }

@@ -8,6 +8,9 @@ const runs = [];
 /** Counts the questions, so that a late answer is ignored. */
 let asked = 0;
 
+/** The milliseconds from a redraw until further seeds begin, in which the rest of the report is built. */
+const SEEDS_DELAY = 400;
+
 const statusLine = html("div", { class: "progress", role: "status" });
 const problem = html("pre", { class: "problem", role: "alert", hidden: "" });
 const textProblem = html("pre", { class: "problem", role: "alert", hidden: "" });
@@ -25,12 +28,14 @@ const editorFold = html(
     button("Save this text", () => save("scenario.toml", editor.value)),
   ),
 );
-const [lesson, results, seeds, faults, settings, file] = [
+const [lesson, results, notes, seeds, faults, settings, differences, file] = [
   "lesson",
   "results",
+  "notes",
   "seeds",
   "faults",
   "settings",
+  "differences",
   "file",
 ].map((id) => html("div", { id }));
 const reports = html("div", { class: "frames" });
@@ -46,7 +51,7 @@ function remember() {
   try {
     sessionStorage.setItem(
       location.pathname,
-      JSON.stringify({ name: chooser.value, text: editor.value, seed: runs.at(-1)?.seed }),
+      JSON.stringify({ name: chooser.value, text: editor.value, seed: runs.at(-1)?.seed, history: currentHistory() }),
     );
   } catch {
     // A browser may forbid storage, and the editor still has the text.
@@ -69,23 +74,24 @@ function save(name, text) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
+/** @param {string} route @param {object} question */
+async function post(route, question) {
+  const headers = { "Content-Type": "application/json" };
+  const response = await fetch(route, { method: "POST", headers, body: JSON.stringify(question) });
+  return { ...(await response.json()), status: response.status };
+}
+
 /**
  * The server's answer, unless it refuses, or a newer question has replaced this one.
- * @param {string} route
- * @param {{ name: string, text: string, seed: string, change?: object | null }} question
+ * @param {Omit<Choice, "lesson"> & { change: object | null }} question
  */
-async function ask(route, question) {
+async function ask(question) {
   const number = ++asked;
   statusLine.textContent = "Running…";
   problem.hidden = textProblem.hidden = true;
   let answer;
   try {
-    const response = await fetch(route, {
-      method: "POST",
-      headers: { "Content-Type": "application/json" },
-      body: JSON.stringify(question),
-    });
-    answer = await response.json();
+    answer = await post("run", question);
   } catch {
     answer = {
       error: "The server does not answer. Your text is below: save it, and open it with `trial play FILE`.",
@@ -96,6 +102,7 @@ async function ask(route, question) {
   if (number !== asked) return null;
   if (!answer.error) return answer;
   showProblem(answer.error, question.text === editor.value ? answer.line : null);
+  trySeeds(number);
   return null;
 }
 
@@ -123,12 +130,12 @@ function showProblem(text, line) {
  * @param {{ change?: object | null, fragment?: string, kept?: number }} options `kept` is how many earlier runs stay.
  */
 async function run(
-  { name, lesson, text, seed },
+  { name, lesson, text, seed, history },
   { change = null, fragment = cursorFragment(), kept = runs.length } = {},
 ) {
   const typed = editor.value;
   /** @type {Run | null} */
-  const answer = await ask("run", { name, text, seed, change });
+  const answer = await ask({ name, text, seed, history, change });
   if (!answer) return;
   const now = { ...answer, name, lesson };
   runs.splice(kept, Infinity, now);
@@ -136,13 +143,21 @@ async function run(
   if (editor.value === typed) editor.value = now.text;
   chooser.value = name;
   remember();
-  draw(now, runs.at(-2)?.name === name ? runs.at(-2) : undefined);
+  draw(now);
   showReport(now.report, fragment);
 }
 
 /** Applies a change to the editor's text. @param {object | null} change @param {string | undefined} fragment */
 function change(change, fragment = undefined) {
-  return run({ name: chooser.value, lesson: "", text: editor.value, seed: currentSeed() }, { change, fragment });
+  return run(
+    { name: chooser.value, lesson: "", text: editor.value, seed: currentSeed(), history: currentHistory() },
+    { change, fragment },
+  );
+}
+
+/** A text that was edited by hand begins a new history. */
+function currentHistory() {
+  return isEdited() ? null : runs.at(-1)?.history;
 }
 
 function currentSeed() {
@@ -151,7 +166,13 @@ function currentSeed() {
 
 /** @param {string} seed */
 function showSeed(seed) {
-  return run({ name: chooser.value, lesson: runs.at(-1)?.lesson ?? "", text: editor.value, seed });
+  return run({
+    name: chooser.value,
+    lesson: runs.at(-1)?.lesson ?? "",
+    text: editor.value,
+    seed,
+    history: currentHistory(),
+  });
 }
 
 function undo() {
@@ -159,14 +180,28 @@ function undo() {
   if (previous) run(previous, { kept: runs.length - 2 });
 }
 
-async function trySeeds() {
-  if (isEdited()) await change(null);
-  if (isEdited()) return;
-  const answer = await ask("seeds", { name: chooser.value, text: editor.value, seed: currentSeed() });
-  if (!answer) return;
-  statusLine.textContent = "";
-  seeds.dataset.text = editor.value;
-  fill(seeds, seedTable(answer.trials, showSeed));
+/**
+ * Runs the seeds that the shown scenario still lacks, a few at a time, until a question follows that of this number.
+ * @param {number} number
+ * @returns {Promise<void>}
+ */
+async function trySeeds(number) {
+  const now = runs.at(-1);
+  if (!now) return;
+  const sample = sampleOf(now);
+  await new Promise((done) => setTimeout(done, SEEDS_DELAY));
+  while (number === asked && !sample.error && sample.trials.length < SEEDS) {
+    const seed = String(BigInt(now.first_seed) + BigInt(sample.trials.length));
+    // One core is left to the picture.
+    const count = clamp(navigator.hardwareConcurrency - 1, 1, SEEDS - sample.trials.length);
+    const answer = await post("seeds", { name: now.name, text: now.text, seed, count }).catch(() => null);
+    if (number !== asked || !answer) return;
+    // The server is busy for another window.
+    if (answer.status === 409) return trySeeds(number);
+    if (answer.error) sample.error = answer.error;
+    else sample.trials.push(...answer.trials);
+    drawResults(now);
+  }
 }
 
 /** Where the reader is in the report, which the next one opens at too. */
@@ -179,6 +214,7 @@ function cursorFragment() {
 /** The new report replaces the old one only once it is drawn. @param {string} address @param {string} fragment */
 function showReport(address, fragment) {
   const frame = html("iframe", { src: `${address}#${fragment}`, title: "Report of the trial", class: "loading" });
+  const number = asked;
   reports.querySelector(".loading")?.remove();
   frame.addEventListener(
     "load",
@@ -186,24 +222,37 @@ function showReport(address, fragment) {
       reports.querySelector("iframe:not(.loading)")?.remove();
       frame.className = "";
       statusLine.textContent = "";
+      trySeeds(number);
     },
     { once: true },
   );
   reports.append(frame);
 }
 
-/** @param {(typeof runs)[number]} now @param {Run | undefined} before */
-function draw(now, before) {
-  undoButton.disabled = runs.length < 2;
+/** @param {(typeof runs)[number]} now */
+function drawResults(now) {
+  const before = runs.at(-2)?.name === now.name ? runs.at(-2) : undefined;
+  const { trials, error } = sampleOf(now);
+  fill(results, comparison(now, before, showSeed), error && note(`No further seeds ran: ${error}`));
+  fill(seeds, trials.length > 1 && seedTable(trials, showSeed));
   fill(
-    lesson,
-    now.lesson && html("p", {}, now.lesson),
+    notes,
+    before && now.differences.length > 0 && sideEffects(now, before),
     now.notes.map((text) => html("p", { class: "caution" }, text)),
+  );
+}
+
+/** @param {(typeof runs)[number]} now */
+function draw(now) {
+  undoButton.disabled = runs.length < 2;
+  fill(lesson, now.lesson && html("p", {}, now.lesson));
+  fill(
+    differences,
     now.differences.length > 0 &&
       html("pre", { class: "differences", "aria-label": "What changed in the text" }, now.differences.join("\n")),
   );
-  fill(results, comparison(now, before));
-  if (seeds.dataset.text !== now.text) fill(seeds);
+  drawResults(now);
+  if (now.lesson && now.name !== runs.at(-2)?.name) lesson.parentElement?.scrollTo(0, 0);
   fill(
     faults,
     now.faults.length > 0 && html("h2", {}, "Faults"),
@@ -228,7 +277,7 @@ function drawSettings(now) {
   fill(
     settings,
     html("h2", {}, "Settings"),
-    note("A changed setting applies from the start of the trial."),
+    note("They apply from the start of the trial."),
     owners
       .filter((owner) => owner !== "forbid")
       .map((owner) => html("fieldset", {}, html("legend", {}, owner), fields(owner))),
@@ -242,6 +291,7 @@ function drawSettings(now) {
       { class: "chips" },
       button("Download the scenario", () => download(now), { class: "primary" }),
     ),
+    note(`It runs the seeds ${now.file.seeds}. This command repeats the trial in the picture:`),
     command(now.command),
     note("It gives the digest ", html("code", { id: "digest" }, now.digest), "."),
   );
@@ -291,24 +341,34 @@ function main() {
     html(
       "div",
       { class: "top" },
-      html("div", { class: "heading" }, html("h1", {}, "What if…"), statusLine),
-      choices.length > 1 ? chooser : note(choices[0].name),
       html(
         "div",
-        { class: "chips" },
-        undoButton,
-        button("Another seed", () => showSeed(String(BigInt(currentSeed()) + 1n))),
-        button("Try 20 seeds", trySeeds),
+        { class: "heading" },
+        html("h1", {}, "What if…"),
+        html(
+          "div",
+          { class: "tools" },
+          undoButton,
+          button("Another seed", () => showSeed(String(BigInt(currentSeed()) + 1n))),
+        ),
       ),
+      choices.length > 1 ? chooser : note(choices[0].name),
+      statusLine,
       problem,
+      results,
+      notes,
     ),
-    lesson,
-    results,
-    seeds,
-    faults,
-    settings,
-    editorFold,
-    file,
+    html(
+      "div",
+      { class: "controls" },
+      lesson,
+      faults,
+      settings,
+      differences,
+      editorFold,
+      html("details", {}, html("summary", {}, "Each seed"), seeds),
+      file,
+    ),
   );
   document.body.append(side, reports);
   undoButton.disabled = true;
@@ -332,7 +392,13 @@ function main() {
   chooser.value = first.name;
   editor.value = text;
   run(
-    { ...first, text, seed: stored.seed ?? first.seed, lesson: text === first.text ? first.lesson : "" },
+    {
+      ...first,
+      text,
+      history: stored.history ?? (text === first.text ? first.history : null),
+      seed: stored.seed ?? first.seed,
+      lesson: text === first.text ? first.lesson : "",
+    },
     { fragment: "playing=true" },
   );
 }

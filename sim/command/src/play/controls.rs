@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{AcksSetting, ConsumerConfig, Library, Limit, ProducerConfig};
+use broker_core::config::{ConsumerConfig, Library, Limit, ProducerConfig};
 use reports::account::Count;
 use serde::{Deserialize, Serialize};
 use sim_history::units::show_duration;
@@ -10,13 +10,15 @@ use sim_scenario::faults::kill::Kill;
 use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::pause::Pause;
 use sim_scenario::faults::{Fault, PlannedFault, Target, target};
-use sim_scenario::scenario::{CommitMode, KeyStrategy, Keys, RecordKeys, Scenario};
-use sim_scenario::toml_file::libraries::{self, title, with_defaults};
+use sim_scenario::scenario::{CommitMode, Scenario};
+use sim_scenario::toml_file::libraries::{title, with_defaults};
+
+use super::producers::{self, Stated};
 
 /// Further topics and clients are changed in the text.
 const MOST_OF_A_KIND: usize = 12;
 
-#[derive(Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
 pub(super) enum Change {
     Set {
@@ -36,7 +38,20 @@ pub(super) enum Change {
     },
 }
 
-#[derive(Clone, Copy, Deserialize)]
+impl Change {
+    /// Whether both set the same control.
+    pub fn has_control_of(&self, other: &Change) -> bool {
+        fn control(change: &Change) -> Option<(&str, &str)> {
+            match change {
+                Change::Set { owner, label, .. } => Some((owner, label)),
+                _ => None,
+            }
+        }
+        control(self).is_some() && control(self) == control(other)
+    }
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Action {
     Crash,
@@ -46,32 +61,47 @@ pub(super) enum Action {
 
 /// It is given the index of one of the `values`.
 type Edit = Box<dyn Fn(&mut Scenario, usize) -> Result<(), String>>;
-type Setter<T> = fn(&mut ProducerConfig, T);
 
 #[derive(Serialize)]
 pub(super) struct Control {
     owner: String,
     label: String,
-    value: String,
+    pub value: String,
     values: Vec<String>,
     #[serde(skip)]
     edit: Edit,
 }
 
-pub(super) fn changed(scenario: &Scenario, change: &Change) -> Result<Scenario, String> {
-    let mut changed = Scenario {
-        failure: None,
-        ..scenario.clone()
-    };
+impl Control {
+    /// Whether `change` sets this control.
+    pub fn is_set_by(&self, change: &Change) -> bool {
+        matches!(change, Change::Set { owner, label, .. } if *owner == self.owner && *label == self.label)
+    }
+
+    /// Also offers the value that the control had `before`. The lists of both have the same order.
+    pub fn offer(&mut self, before: &Control) {
+        let index = before.values.iter().position(|value| *value == before.value);
+        if let Some(index) = index.filter(|_| !self.values.contains(&before.value)) {
+            self.values.insert(index.min(self.values.len()), before.value.clone());
+        }
+    }
+}
+
+pub(super) const NO_SUCH_SETTING: &str = "the scenario no longer has this setting";
+
+/// Makes a change, and returns the control that it set, as it was before. A control that is absent, or that has the
+/// value already, changes nothing.
+pub(super) fn apply(scenario: &mut Scenario, change: &Change, stated: &Stated) -> Result<Option<Control>, String> {
     match change {
-        Change::Set { owner, label, value } => {
-            let controls = of(scenario);
-            let control = controls
-                .iter()
-                .find(|control| control.owner == *owner && control.label == *label);
-            let index = control.and_then(|control| control.values.iter().position(|known| known == value));
-            let (control, index) = control.zip(index).ok_or("the scenario no longer has this setting")?;
-            (control.edit)(&mut changed, index)?;
+        Change::Set { value, .. } => {
+            let control = of(scenario, stated)
+                .into_iter()
+                .find(|control| control.is_set_by(change));
+            if let Some(control) = control.as_ref().filter(|control| control.value != *value) {
+                let index = control.values.iter().position(|known| known == value);
+                (control.edit)(scenario, index.ok_or(NO_SUCH_SETTING)?)?;
+            }
+            return Ok(control);
         }
         Change::AddFault {
             action,
@@ -89,14 +119,14 @@ pub(super) fn changed(scenario: &Scenario, change: &Change) -> Result<Scenario, 
             let until = seconds
                 .map(|seconds| time(at + seconds))
                 .filter(|end| *end < scenario.duration);
-            changed
+            scenario
                 .faults
                 .push(PlannedFault::once(time(*at), until, fault(*action, targets)?));
         }
-        Change::RemoveFault { index } if *index < scenario.faults.len() => drop(changed.faults.remove(*index)),
+        Change::RemoveFault { index } if *index < scenario.faults.len() => drop(scenario.faults.remove(*index)),
         Change::RemoveFault { .. } => return Err("the scenario no longer has this fault".to_owned()),
     }
-    Ok(changed)
+    Ok(None)
 }
 
 fn fault(action: Action, targets: &[String]) -> Result<Fault, String> {
@@ -112,14 +142,15 @@ fn fault(action: Action, targets: &[String]) -> Result<Fault, String> {
 
 /// The controls so far, and the owner of those that are added next.
 #[derive(Default)]
-struct Panel {
+pub(super) struct Panel {
+    pub stated: Stated,
     owner: String,
     controls: Vec<Control>,
 }
 
 impl Panel {
     /// `current` is offered too, if `values` lacks it.
-    fn try_add<T: Clone + PartialEq + 'static>(
+    pub fn try_add<T: Clone + PartialEq + 'static>(
         &mut self,
         label: &str,
         (current, mut values): (T, Vec<T>),
@@ -140,7 +171,7 @@ impl Panel {
         });
     }
 
-    fn add<T: Clone + PartialEq + 'static>(
+    pub fn add<T: Clone + PartialEq + 'static>(
         &mut self,
         label: &str,
         values: (T, Vec<T>),
@@ -160,35 +191,45 @@ impl Panel {
         usual: impl IntoIterator<Item = u32>,
         edit: impl Fn(&mut Scenario, u32) + 'static,
     ) {
-        let mut values = Vec::from_iter(usual.into_iter().chain([current]));
-        values.sort_unstable();
-        values.dedup();
-        self.add(label, (current, values), u32::to_string, edit);
+        self.add(label, in_order(current, usual), u32::to_string, edit);
     }
 
     fn processing(&mut self, current: Duration, edit: impl Fn(&mut Scenario, Duration) + 'static) {
-        let mut times = Vec::from([0, 1, 2, 5, 10, 20, 50, 100, 500].map(Duration::from_millis));
-        times.push(current);
-        times.sort_unstable();
-        times.dedup();
-        self.add("time per record", (current, times), |time| show_duration(*time), edit);
+        let usual = [0, 1, 2, 5, 10, 20, 50, 100, 500].map(Duration::from_millis);
+        self.add(
+            "time per record",
+            in_order(current, usual),
+            |time| show_duration(*time),
+            edit,
+        );
     }
 
     /// Another library brings its own defaults, and the page lists the settings that this drops.
-    fn library(&mut self, current: Library, edit: impl Fn(&mut Scenario, Library) + 'static) {
+    pub fn library(&mut self, current: Library, edit: impl Fn(&mut Scenario, Library) + 'static) {
         let show = |library: &Library| title(*library).to_owned();
         self.add("library", (current, Library::ALL.to_vec()), show, edit);
     }
 }
 
-pub(super) fn of(scenario: &Scenario) -> Vec<Control> {
-    let mut panel = Panel::default();
+/// The current value, and the values to offer with it among them.
+pub(super) fn in_order<T: Ord + Copy>(current: T, usual: impl IntoIterator<Item = T>) -> (T, Vec<T>) {
+    let mut values = Vec::from_iter(usual.into_iter().chain([current]));
+    values.sort_unstable();
+    values.dedup();
+    (current, values)
+}
+
+pub(super) fn of(scenario: &Scenario, stated: &Stated) -> Vec<Control> {
+    let mut panel = Panel {
+        stated: stated.clone(),
+        ..Panel::default()
+    };
     type Fill = fn(&mut Panel, &Scenario, usize);
     let kinds: [(&str, Vec<&String>, Fill); 4] = [
         (
             "producer",
             scenario.producers.iter().map(|one| &one.name).collect(),
-            producers,
+            producers::add,
         ),
         ("topic", scenario.topics.iter().map(|one| &one.name).collect(), topic),
         (
@@ -289,7 +330,7 @@ fn topic(panel: &mut Panel, scenario: &Scenario, index: usize) {
         move |scenario, retention| {
             let config = &mut scenario.topics[index].config;
             config.retention_ms = retention.map_or(Limit::NONE, Limit::at);
-            // By default, Kafka would delete nothing within a trial: it checks every five minutes, and only whole segments.
+            // By default, a trial would see no deletion: Kafka checks every five minutes, and only whole segments.
             if let Some(milliseconds) = retention.filter(|time| u128::from(*time) < scenario.duration.as_millis()) {
                 config.segment_ms = config.segment_ms.min(milliseconds / 5);
                 let cluster = &mut scenario.cluster.config;
@@ -298,173 +339,6 @@ fn topic(panel: &mut Panel, scenario: &Scenario, index: usize) {
             }
         },
     );
-}
-
-fn producers(panel: &mut Panel, scenario: &Scenario, index: usize) {
-    let group = &scenario.producers[index];
-    let config = &group.config;
-    panel.library(config.trial_client, move |scenario, library| {
-        let of_java = ProducerConfig::of(scenario.cluster.config.version);
-        let config = &mut scenario.producers[index].config;
-        let (usual, mut defaults) = (
-            with_defaults(&of_java, config.trial_client),
-            with_defaults(&of_java, library),
-        );
-        // What the user chose stays, if the other library allows it.
-        if config.acks != usual.acks {
-            let _ = reconfigure(&mut defaults, "acks", set_acks, config.acks);
-        }
-        if config.enable_idempotence != usual.enable_idempotence {
-            let _ = reconfigure(&mut defaults, "idempotence", set_idempotence, config.enable_idempotence);
-        }
-        if config.retries != usual.retries {
-            let _ = reconfigure(&mut defaults, "retries", set_retries, config.retries);
-        }
-        if let Some(id) = config.transactional_id.take() {
-            make_idempotent(&mut defaults);
-            defaults.transactional_id = Some(id);
-            // librdkafka refuses a send that could outlast its transaction.
-            if library == Library::Librdkafka {
-                defaults.delivery_timeout_ms = defaults.delivery_timeout_ms.min(defaults.transaction_timeout_ms);
-            }
-        }
-        *config = defaults;
-    });
-    let show = |acks: &AcksSetting| match acks {
-        AcksSetting::None => "0".to_owned(),
-        AcksSetting::Leader => "1".to_owned(),
-        AcksSetting::All => "all".to_owned(),
-    };
-    let all_acks = vec![AcksSetting::None, AcksSetting::Leader, AcksSetting::All];
-    let edit = producer_edit(index, "acks", set_acks);
-    panel.try_add("acks", (config.acks, all_acks), show, edit);
-    let edit = producer_edit(index, "idempotence", set_idempotence);
-    panel.try_add(
-        "idempotence",
-        (config.enable_idempotence, vec![false, true]),
-        bool::to_string,
-        edit,
-    );
-    const UNLIMITED: u32 = i32::MAX as u32;
-    let show = |retries: &u32| {
-        if *retries >= UNLIMITED {
-            "unlimited".to_owned()
-        } else {
-            retries.to_string()
-        }
-    };
-    let edit = producer_edit(index, "retries", set_retries);
-    panel.try_add("retries", (config.retries, vec![0, 1, 3, 10, UNLIMITED]), show, edit);
-    let mut rates = vec![1.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1_000.0, group.rate];
-    rates.sort_by(f64::total_cmp);
-    rates.dedup();
-    panel.add(
-        "records/s, each",
-        (group.rate, rates),
-        f64::to_string,
-        move |scenario, rate| {
-            scenario.producers[index].rate = rate;
-        },
-    );
-
-    let count = 1_000;
-    let keys = vec![
-        Keys::None,
-        Keys::Uniform { count },
-        Keys::Zipf { count, exponent: 1.0 },
-        Keys::Hot { count, share: 0.5 },
-    ];
-    let show = |keys: &Keys| match keys {
-        Keys::None => "none".to_owned(),
-        Keys::Uniform { .. } => "uniform".to_owned(),
-        Keys::Zipf { .. } => "zipf".to_owned(),
-        Keys::Hot { .. } => "one is hot".to_owned(),
-    };
-    panel.add(
-        "keys",
-        (group.keys.distribution.clone(), keys),
-        show,
-        move |scenario, distribution| {
-            let keys = &mut scenario.producers[index].keys;
-            let strategy = if distribution == Keys::None {
-                KeyStrategy::Plain
-            } else {
-                keys.strategy
-            };
-            *keys = RecordKeys {
-                strategy,
-                ..distribution.into()
-            };
-        },
-    );
-    if group.keys.distribution != Keys::None {
-        let strategies = vec![
-            KeyStrategy::Plain,
-            KeyStrategy::Salted(10),
-            KeyStrategy::Salted(30),
-            KeyStrategy::Compound(200),
-        ];
-        let show = |strategy: &KeyStrategy| match strategy {
-            KeyStrategy::Plain => "none".to_owned(),
-            KeyStrategy::Salted(salts) => format!("{salts} salts"),
-            KeyStrategy::Compound(values) => format!("a field with {values} values"),
-        };
-        panel.add(
-            "salting",
-            (group.keys.strategy, strategies),
-            show,
-            move |scenario, strategy| {
-                scenario.producers[index].keys.strategy = strategy;
-            },
-        );
-    }
-}
-
-fn set_acks(config: &mut ProducerConfig, acks: AcksSetting) {
-    config.acks = acks;
-    config.enable_idempotence &= acks == AcksSetting::All;
-}
-
-fn set_retries(config: &mut ProducerConfig, retries: u32) {
-    config.retries = retries;
-    config.enable_idempotence &= retries > 0;
-}
-
-fn set_idempotence(config: &mut ProducerConfig, is_on: bool) {
-    config.enable_idempotence = false;
-    if is_on {
-        make_idempotent(config);
-    }
-}
-
-fn make_idempotent(config: &mut ProducerConfig) {
-    // sarama allows an idempotent producer only one request in flight.
-    let most = if config.trial_client == Library::Sarama { 1 } else { 5 };
-    config.enable_idempotence = true;
-    config.acks = AcksSetting::All;
-    config.max_in_flight_requests_per_connection = config.max_in_flight_requests_per_connection.min(most);
-    if config.retries == 0 {
-        config.retries = ProducerConfig::default().retries;
-    }
-}
-
-/// Changes a producer only as its library's settings can.
-fn reconfigure<T>(config: &mut ProducerConfig, what: &str, set: Setter<T>, value: T) -> Result<(), String> {
-    let mut wanted = config.clone();
-    set(&mut wanted, value);
-    let Some(change) = libraries::change(config, &wanted) else {
-        let library = config.trial_client;
-        let (title, name) = (title(library), library.name());
-        return Err(format!(
-            "{title} does not allow this {what} here; `trial explain {name}` lists its settings"
-        ));
-    };
-    *config = change.config;
-    Ok(())
-}
-
-fn producer_edit<T>(index: usize, what: &str, set: Setter<T>) -> impl Fn(&mut Scenario, T) -> Result<(), String> {
-    move |scenario, value| reconfigure(&mut scenario.producers[index].config, what, set, value)
 }
 
 /// Another library's consumer, which starts where this one does.
@@ -538,14 +412,14 @@ mod tests {
 
     fn set(scenario: &Scenario, owner: &str, label: &str, value: &str) -> Result<Scenario, String> {
         let [owner, label, value] = [owner, label, value].map(String::from);
-        let text = changed(scenario, &Change::Set { owner, label, value })?
-            .write()
-            .concise();
+        let mut changed = scenario.clone();
+        apply(&mut changed, &Change::Set { owner, label, value }, &Stated::default())?;
+        let text = changed.write().concise();
         read("shop", &text).map_err(|refusal| format!("{refusal:?}"))
     }
 
     fn value_of(scenario: &Scenario, owner: &str, label: &str) -> String {
-        let mut controls = of(scenario).into_iter();
+        let mut controls = of(scenario, &Stated::default()).into_iter();
         controls
             .find(|control| control.owner == owner && control.label == label)
             .unwrap()
@@ -558,7 +432,7 @@ mod tests {
         let mut refused = Vec::new();
         for Control {
             owner, label, values, ..
-        } in of(&shop)
+        } in of(&shop, &Stated::default())
         {
             for value in values {
                 match set(&shop, &owner, &label, &value) {

@@ -1,9 +1,11 @@
 //! `trial play`: a page on which a scenario is watched and changed.
 //!
-//! The page holds the scenario's text, and sends it with each change. The server applies the change, runs the trial from
-//! its seed, and returns the new text with a report. So the only state here is the last few reports.
+//! The page holds the scenario's text and its history, and sends them with each change. The server applies the change,
+//! runs the trial from its seed, and returns the new ones with a report. The only state here is the last few reports.
 
 mod controls;
+mod history;
+mod producers;
 mod server;
 mod text;
 mod trials;
@@ -26,6 +28,8 @@ use crate::overrides::Overrides;
 use crate::plan::{PlanError, load_simulated};
 use crate::signals::interruption;
 use crate::voice::Voice;
+use history::History;
+use producers::Stated;
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -46,6 +50,7 @@ struct Choice {
     /// What it shows until it is changed.
     lesson: String,
     text: String,
+    history: History,
     /// A string, because JavaScript's numbers have 53 bits.
     seed: String,
 }
@@ -132,6 +137,7 @@ fn choice(file: &Path, seed: Option<Seed>) -> Result<Choice, Error> {
     Ok(Choice {
         name: scenario.name.clone(),
         lesson,
+        history: History::new(text.trim_start(), Stated::of(&case, sources.texts())),
         text: text.trim_start().to_owned(),
         seed: seed.to_string(),
     })

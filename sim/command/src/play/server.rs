@@ -3,7 +3,8 @@
 //! | route, below `/TOKEN/` | gives |
 //! | --- | --- |
 //! | `GET` | the page |
-//! | `POST run`, `POST seeds` | the result of one trial, or of twenty |
+//! | `POST edit` | the text and the controls after a change |
+//! | `POST run`, `POST seeds` | those and the result of one trial, or the results of up to twenty |
 //! | `GET reports/N` | the report of a recent `run` |
 
 use core::time::Duration;
@@ -47,11 +48,11 @@ pub(super) struct Site {
 enum Route {
     Page,
     Report(usize),
-    Run(Question),
+    Change(Question, trials::Work),
     Seeds(Question),
 }
 
-/// The trials that are running. A newer question cancels them.
+/// The trials that are running. A newer change cancels them.
 struct Job {
     number: usize,
     connection: Token,
@@ -142,7 +143,14 @@ impl Server<'_> {
                     let response = report.map_or_else(gone, |(_, report)| page(report.clone()));
                     self.respond(token, response);
                 }
-                Ok(Route::Run(question)) => self.start(token, question, trials::run),
+                Ok(Route::Change(question, work)) => self.start(token, question, work),
+                // Pages ask for seeds by themselves, which must not cancel what a user is waiting for.
+                Ok(Route::Seeds(_)) if self.job.is_some() => {
+                    self.respond(
+                        token,
+                        refused(409, &Refusal::from("other trials are running".to_owned())),
+                    );
+                }
                 Ok(Route::Seeds(question)) => self.start(token, question, trials::try_seeds),
             }
         }
@@ -235,7 +243,8 @@ impl Site {
         match (request.method.as_str(), path, report) {
             ("GET", "", _) => Ok(Route::Page),
             ("GET", _, Some(number)) => Ok(Route::Report(number)),
-            ("POST", "run", _) => question().map(Route::Run),
+            ("POST", "edit", _) => Ok(Route::Change(question()?, trials::edit)),
+            ("POST", "run", _) => Ok(Route::Change(question()?, trials::run)),
             ("POST", "seeds", _) => question().map(Route::Seeds),
             _ => Err((404, "there is no such route".to_owned())),
         }

@@ -1,5 +1,6 @@
 //! The scenario's text as the page holds it. It comes from a browser, so it is never loaded like a file.
 
+use core::ops::Range;
 use core::time::Duration;
 use std::borrow::Cow;
 
@@ -83,13 +84,17 @@ pub(super) fn download_name(scenario: &str) -> String {
     format!("{}-what-if.toml", file_name(last.trim_end_matches("-what-if")))
 }
 
-/// The text with as many seeds as before, and this one among them.
-pub(super) fn with_seed(text: &str, scenario: &Scenario, seed: u64) -> String {
-    let seeds = &scenario.seeds;
-    match seed.checked_add(seeds.end - seeds.start) {
-        Some(end) if !seeds.contains(&seed) => with_key(text, "seeds", &format!("\"{seed}..{end}\"")),
-        _ => text.to_owned(),
+/// The seeds of a download: those that were tried, and no fewer than the scenario had.
+pub(super) fn kept_seeds(own: &Range<u64>, tried: &Range<u64>) -> Range<u64> {
+    if own.start < tried.end && tried.start < own.end {
+        own.start.min(tried.start)..own.end.max(tried.end)
+    } else {
+        tried.start..tried.end.max(tried.start.saturating_add(own.end - own.start))
     }
+}
+
+pub(super) fn with_seeds(text: &str, Range { start, end }: &Range<u64>) -> String {
+    with_key(text, "seeds", &format!("\"{start}..{end}\""))
 }
 
 pub(super) fn with_forbid(text: &str, forbid: &[String]) -> String {
@@ -130,10 +135,13 @@ mod tests {
     }
 
     #[test]
-    fn a_download_has_no_fewer_seeds() {
-        let text = "seeds = '0..20'\n";
-        let scenario = read("shop", text).unwrap();
-        assert_eq!(with_seed(text, &scenario, 7), text);
-        assert_eq!(with_seed(text, &scenario, 20), "seeds = \"20..40\"\n");
+    fn a_download_has_the_seeds_that_were_tried_and_no_fewer_than_before() {
+        for (own, tried, kept) in [(0..1, 0..20, 0..20), (5..105, 0..20, 0..105), (0..50, 60..80, 60..110)] {
+            assert_eq!(kept_seeds(&own, &tried), kept);
+        }
+        assert_eq!(
+            with_seeds("seeds = '0..1' # one\n", &(0..20)),
+            "seeds = \"0..20\" # one\n"
+        );
     }
 }

@@ -5,8 +5,10 @@ use core::time::Duration;
 use std::path::Path;
 
 use reports::account::{Account, Count};
+use reports::latency::Span;
 use reports::numbers::thousands;
 use reports::record::RunRecord;
+use reports_html::page::severity_class;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sim_engine::runner::{Outcome, Wanted};
@@ -21,7 +23,8 @@ use sim_scenario::faults::reassign::{Plan, Reassign};
 use sim_scenario::scenario::{Expectation, Scenario};
 use sim_world::gauge::Gauge;
 
-use super::controls::{self, Change};
+use super::controls::Change;
+use super::history::{Draft, History};
 use super::text::{self, Refusal, download_name, read};
 use crate::args::Seed;
 use crate::plan::{needs_exec, threads};
@@ -51,7 +54,10 @@ pub(super) struct Question {
     name: String,
     text: String,
     seed: String,
+    history: Option<History>,
     change: Option<Change>,
+    /// How many seeds to try.
+    count: Option<u64>,
 }
 
 pub(super) struct Reply {
@@ -59,28 +65,19 @@ pub(super) struct Reply {
     pub report: Option<String>,
 }
 
+/// Applies the change, and runs no trial.
+pub(super) fn edit(question: &Question, _: Simulator, _: &Gauge) -> Result<Reply, Refusal> {
+    let json = json!(question.draft()?);
+    Ok(Reply { json, report: None })
+}
+
 /// Applies the change, and runs one trial.
 pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> Result<Reply, Refusal> {
     let seed = question.seed()?;
-    let mut text = question.text.clone();
-    let mut scenario = read(&question.name, &text)?;
-    let (mut differences, mut notes) = (Vec::new(), Vec::new());
-    if let Some(change) = &question.change {
-        let before = scenario.case(seed);
-        let after = controls::changed(&before, change)?;
-        let rewritten = text::write(&after);
-        differences = text::differences(&text::write(&before), &rewritten);
-        // A new requirement must not take away the draws that would break it.
-        text = text::with_forbid(&text, &after.forbid);
-        if before.forbid == after.forbid || !text::gives(&text, seed, &after) {
-            text = match text::fixed_seed(&question.text).or(text::has_draws(&scenario).then_some(seed)) {
-                Some(seed) => text::with_fixed_seed(&rewritten, seed),
-                None => rewritten,
-            };
-        }
-        scenario = read(&question.name, &text).map_err(|refusal| refusal.error)?;
-    }
-    if let Some(seed) = text::fixed_seed(&text) {
+    let draft = question.draft()?;
+    let Draft { text, scenario, .. } = &draft;
+    let mut notes = Vec::new();
+    if let Some(seed) = text::fixed_seed(text) {
         notes.push(format!(
             "The text has the values that seed {seed} drew, so other seeds no longer vary them."
         ));
@@ -94,13 +91,13 @@ pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> R
         gauge: Some(gauge),
         ..Wanted::files()
     };
-    let outcome = simulator.outcome(&scenario, seed, wanted);
+    let outcome = simulator.outcome(scenario, seed, wanted);
     let Some(record) = outcome.record.as_ref().filter(|_| gauge.reason().is_none()) else {
         return Err(format!("the trial did not finish: {}", outcome.judgement.evidence).into());
     };
     notes.extend(outcome.warnings.iter().map(ToString::to_string));
     notes.extend(outcome.details.requirements.not_checked().map(ToString::to_string));
-    notes.extend(luck::notes(&scenario, &outcome.details.requirements));
+    notes.extend(luck::notes(scenario, &outcome.details.requirements));
     let file = download_name(&question.name);
     let faults = case.faults.iter().map(|planned| {
         let mut text = planned.fault.text(&Target::to_string);
@@ -112,15 +109,22 @@ pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> R
         }
         json!({ "text": text, "at": planned.at.as_secs_f64(), "until": planned.until.map(|end| end.as_secs_f64()) })
     });
-    let mut json = summary(&outcome);
-    json["controls"] = json!(controls::of(&case));
+    let first = (seed - seed % SEEDS).min(u64::MAX - SEEDS);
+    let seeds = text::kept_seeds(&scenario.seeds, &(first..first + SEEDS));
+    let mut json = summary(&outcome, costs(&outcome, record, &case));
+    if let (Value::Object(fields), Value::Object(of_draft)) = (&mut json, json!(draft)) {
+        fields.extend(of_draft);
+    }
     json["faults"] = faults.collect();
     json["curves"] = curves(record);
-    json["file"] = json!({ "name": file, "text": text::with_seed(&text, &scenario, seed) });
-    json["differences"] = differences.into();
+    json["first_seed"] = first.to_string().into();
+    json["file"] = json!({
+        "name": file,
+        "text": text::with_seeds(text, &seeds),
+        "seeds": format!("{}..{}", seeds.start, seeds.end),
+    });
     json["notes"] = notes.into();
     json["command"] = command("run", Path::new(&file), &format!(" --seed {seed}"), &[]).into();
-    json["text"] = text.into();
     let report = reports_html::trial::playable(record, outcome.timeline.as_deref(), meaning);
     Ok(Reply {
         json,
@@ -130,9 +134,10 @@ pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> R
 
 /// Runs the trials of this seed and the next.
 pub(super) fn try_seeds(question: &Question, simulator: Simulator, gauge: &Gauge) -> Result<Reply, Refusal> {
-    let first = question.seed()?.min(u64::MAX - SEEDS);
+    let count = question.count.unwrap_or(SEEDS).min(SEEDS);
+    let first = question.seed()?.min(u64::MAX - count);
     let scenario = read(&question.name, &question.text)?;
-    let seeds = first..first + SEEDS;
+    let seeds = first..first + count;
     for seed in seeds.clone() {
         check(&scenario.case(seed))?;
     }
@@ -142,7 +147,7 @@ pub(super) fn try_seeds(question: &Question, simulator: Simulator, gauge: &Gauge
         ..Wanted::default()
     };
     let mut trials = Vec::new();
-    let trial = |seed: &u64| summary(&simulator.outcome(&scenario, *seed, wanted));
+    let trial = |seed: &u64| summary(&simulator.outcome(&scenario, *seed, wanted), Vec::new());
     in_order(threads(None), seeds, trial, |_, summary| {
         trials.push(summary);
         match gauge.reason() {
@@ -157,6 +162,16 @@ pub(super) fn try_seeds(question: &Question, simulator: Simulator, gauge: &Gauge
 }
 
 impl Question {
+    fn draft(&self) -> Result<Draft, Refusal> {
+        Draft::new(
+            &self.name,
+            &self.text,
+            self.history.as_ref(),
+            self.change.as_ref(),
+            self.seed()?,
+        )
+    }
+
     fn seed(&self) -> Result<u64, Refusal> {
         let Seed(seed) = self.seed.parse().map_err(|error| format!("{error}"))?;
         Ok(seed)
@@ -237,7 +252,25 @@ pub(super) fn check(scenario: &Scenario) -> Result<(), String> {
     Ok(())
 }
 
-fn summary(outcome: &Outcome) -> Value {
+/// What batching and compression change, as further counts.
+fn costs(outcome: &Outcome, record: &RunRecord, case: &Scenario) -> Vec<Value> {
+    let is_producer = |node: &str| {
+        let name = node.strip_prefix("client ").and_then(|client| client.rsplit_once('/'));
+        name.is_some_and(|(name, _)| case.producers.iter().any(|group| group.name == name))
+    };
+    let of_producers = record.usage.iter().filter(|usage| is_producer(&usage.node));
+    let kilobytes = of_producers.map(|usage| usage.sent_bytes).sum::<u64>() / 1_000;
+    let figures = outcome.details.figures.trials().first();
+    let latency = figures.and_then(|figures| figures.p99_ms.get(&Span::Publish));
+    let cost =
+        |name, value| json!({ "name": name, "records": value, "is_exact": true, "is_anomaly": false, "is_cost": true });
+    vec![
+        cost("kB produced", json!(kilobytes)),
+        cost("ack p99, ms", json!(latency.map(|milliseconds| milliseconds.round()))),
+    ]
+}
+
+fn summary(outcome: &Outcome, costs: Vec<Value>) -> Value {
     let account: &Account = &outcome.details.account;
     let mut counts = Vec::new();
     for count in COUNTS
@@ -258,8 +291,12 @@ fn summary(outcome: &Outcome) -> Value {
         .first()
         .and_then(|figures| figures.peak_lag);
     counts.push(json!({ "name": "peak lag", "records": peak_lag, "is_exact": true, "is_anomaly": false }));
+    counts.extend(costs);
+    let result = reports::outcome::Outcome::new(outcome.judgement.word, &outcome.details);
     json!({
         "seed": outcome.seed.to_string(),
+        "outcome": result.to_string(),
+        "severity": severity_class(result.severity),
         "verdict": outcome.judgement.word,
         "digest": format!("{:016x}", outcome.digest),
         "counts": counts,
