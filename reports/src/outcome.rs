@@ -6,7 +6,7 @@ use crate::account::Count;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::record::RunRecord;
-use crate::requirements::{Kind, Requirement, Status};
+use crate::requirements::{Kind, Status};
 use crate::summary::SummaryRow;
 use crate::verdict::Word;
 
@@ -68,7 +68,7 @@ impl Outcome {
         let records = match verdict {
             Word::Pass | Word::Allowed => tolerated(details, &anomalies),
             Word::Found => expected(details, &anomalies),
-            Word::Missed | Word::Violation => format!("FAILED: {}", failure(details, &anomalies)),
+            Word::Missed | Word::Violation => format!("FAILED: {}", failure(verdict, details, &anomalies)),
             Word::Inconclusive if anomalies.is_empty() => "no verdict".to_owned(),
             Word::Inconclusive => format!("no verdict; {}", amounts(details, &anomalies)),
             Word::Error => "FAILED: an error in Trial".to_owned(),
@@ -125,7 +125,7 @@ fn expected(details: &Details, anomalies: &[Count]) -> String {
     let shown = Vec::from_iter(shown.filter(|one| one.kind == Kind::Expect && one.status == Status::Met));
     let (expected, others): (Vec<Count>, Vec<Count>) = anomalies
         .iter()
-        .partition(|count| shown.iter().any(|one| is_about(one, **count)));
+        .partition(|count| shown.iter().any(|one| one.is_about(**count)));
     let text = match shown.first() {
         Some(one) if expected.is_empty() => format!("{}, as expected", one.name),
         None => return tolerated(details, anomalies),
@@ -135,11 +135,13 @@ fn expected(details: &Details, anomalies: &[Count]) -> String {
 }
 
 /// Names what failed, and never says that nothing was lost: a pipeline can lose what no count covers.
-fn failure(details: &Details, anomalies: &[Count]) -> String {
+fn failure(verdict: Word, details: &Details, anomalies: &[Count]) -> String {
     let missed = Vec::from_iter(details.requirements.iter().filter(|one| one.status == Status::Missed));
     let is_failing = |count: &&Count| {
-        let mut limits = missed.iter().filter(|one| matches!(one.kind, Kind::Forbid | Kind::AtMost));
-        limits.any(|one| is_about(one, **count))
+        let mut limits = missed
+            .iter()
+            .filter(|one| matches!(one.kind, Kind::Forbid | Kind::AtMost));
+        limits.any(|one| one.is_about(**count))
             || count.checks().iter().any(|id| details.violated_rules.contains_key(*id))
     };
     let (failing, others): (Vec<Count>, Vec<Count>) = anomalies.iter().partition(is_failing);
@@ -152,7 +154,7 @@ fn failure(details: &Details, anomalies: &[Count]) -> String {
             Some(one) if one.kind == Kind::Expect => format!("no {}", one.name),
             Some(one) if one.kind == Kind::Measure => one.name.clone(),
             Some(one) => one.title(),
-            None => "see the findings".to_owned(),
+            None => verdict.to_string(),
         }
     };
     with_losses(text, details, &others)
@@ -164,12 +166,6 @@ fn with_losses(text: String, details: &Details, others: &[Count]) -> String {
         Some(&count @ (Count::Lost | Count::Skipped)) => format!("{text}; also {}", amounts(details, &[count])),
         _ => text,
     }
-}
-
-/// A requirement names a count, or a check by its id and perhaps its name in words.
-fn is_about(requirement: &Requirement, count: Count) -> bool {
-    let id = requirement.name.split(' ').next().unwrap_or_default();
-    requirement.name == count.key() || count.checks().contains(&id)
 }
 
 fn timing(details: &Details) -> Option<String> {
@@ -195,7 +191,10 @@ mod tests {
     fn outcome(verdict: Word, topic: &Value, more: Value) -> String {
         let mut counts = json!({ "acknowledged": 900, "failed": 0, "not_sent": 0, "aborted": 0, "lost": 0,
             "duplicated": 0, "reordered": 0 });
-        counts.as_object_mut().unwrap().extend(topic.as_object().unwrap().clone());
+        counts
+            .as_object_mut()
+            .unwrap()
+            .extend(topic.as_object().unwrap().clone());
         let mut details = more;
         details["record_counts"] = json!({ "topics": { "orders": counts } });
         Outcome::new(verdict, &serde_json::from_value(details).unwrap()).to_string()
@@ -204,9 +203,7 @@ mod tests {
     #[test]
     fn an_outcome_says_what_happened_to_the_records() {
         let asked = |kind, name, status| json!({ "requirements": [{ "kind": kind, "name": name, "status": status }] });
-        let recovery = |recovered| {
-            json!({ "figures": [{ "recoveries": [{ "fault": "kill", "at": 5, "seconds": 11, "recovered": recovered }] }] })
-        };
+        let recovery = |recovered| json!({ "figures": [{ "recoveries": [{ "fault": "kill", "at": 5, "seconds": 11, "recovered": recovered }] }] });
         let (clean, both) = (json!({}), json!({ "lost": 39, "duplicated": 4 }));
         let violated = json!({ "violated_rules": { "missing-output": ["rule"] } });
         for (verdict, topic, more, text) in [
@@ -215,12 +212,37 @@ mod tests {
             (Word::Pass, &json!({ "lost": null }), json!({}), "no loss seen"),
             (Word::Pass, &json!({ "acknowledged": 0 }), json!({}), "no records"),
             (Word::Allowed, &both, json!({}), "39 lost, 4 duplicated"),
-            (Word::Found, &both, asked("expect", "lost-write", "met"), "39 lost, as expected"),
-            (Word::Found, &both, asked("expect", "duplicate", "met"), "4 duplicated, as expected; also 39 lost"),
-            (Word::Violation, &both, asked("forbid", "lost", "missed"), "FAILED: 39 lost"),
+            (
+                Word::Found,
+                &both,
+                asked("expect", "lost-write", "met"),
+                "39 lost, as expected",
+            ),
+            (
+                Word::Found,
+                &both,
+                asked("expect", "duplicate", "met"),
+                "4 duplicated, as expected; also 39 lost",
+            ),
+            (
+                Word::Violation,
+                &both,
+                asked("forbid", "lost", "missed"),
+                "FAILED: 39 lost",
+            ),
             (Word::Violation, &clean, violated, "FAILED: missing-output"),
-            (Word::Missed, &both, asked("measure", "lag(a) below 9", "missed"), "FAILED: lag(a) below 9; also 39 lost"),
-            (Word::Missed, &clean, asked("expect", "lost-write", "missed"), "FAILED: no lost-write"),
+            (
+                Word::Missed,
+                &both,
+                asked("measure", "lag(a) below 9", "missed"),
+                "FAILED: lag(a) below 9; also 39 lost",
+            ),
+            (
+                Word::Missed,
+                &clean,
+                asked("expect", "lost-write", "missed"),
+                "FAILED: no lost-write",
+            ),
             (Word::Inconclusive, &clean, json!({}), "no verdict"),
         ] {
             assert_eq!(outcome(verdict, topic, more), text);

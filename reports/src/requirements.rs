@@ -136,6 +136,14 @@ impl SubjectResult {
 }
 
 impl Requirement {
+    /// Whether it names this count, or a check whose findings are about the same records.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_about(&self, count: crate::account::Count) -> bool {
+        let check = self.name.split(' ').next().unwrap_or_default();
+        self.name == count.key() || count.checks().contains(&check)
+    }
+
     /// A requirement that nothing has put to the test yet.
     #[must_use]
     pub fn open(kind: Kind, name: impl Into<String>) -> Requirement {

@@ -98,6 +98,8 @@ def harms(binary: str, folder: str, assignments: list[str]) -> set[str]:
             names = [count for count in counts if cell.get(count)]
             names += ["outage"] if "outage" in cell.get("harms", []) else []
             found |= {f"{name} in {row['kind']}" for name in names}
+    # A drill tries this only with unclean elections. Lagging followers stop writes whatever that setting is.
+    found.discard("outage in lag-and-crash")
     trial(binary, folder, "run", f"--seeds=0..{SEEDS}", "--no-plots", "--no-keep", "--out=run", *flags)
     account = json.loads(Path(folder, "run", "summary.json").read_text())["scenarios"][0]["row"]["record_counts"]
     for counts_of_subject in [*account["topics"].values(), *account["groups"].values()]:

@@ -102,6 +102,9 @@ fn conclude(report: &Report, voice: &mut Voice) -> Conclusion {
         voice.say(terminal(line.trim_end()));
     }
     say_not_checked(&Listing::of(report.not_run.clone()), voice);
+    for warning in &report.warnings {
+        voice.say(terminal(&format!("warning: {warning}")));
+    }
     for path in &report.written {
         voice.say(terminal(&format!("wrote {}", path.display())));
     }

@@ -224,7 +224,7 @@ fn init_writes_a_scenario_that_passes(place: &Place) {
 
     let mut run = place.command("run scenario.toml --seed 0 --json");
     let trials = Said::by(run.env("TRIAL_STAND_IN", "real")).ended(0).json();
-    assert_eq!(trials[0]["faults_fired"], 1);
+    assert_eq!(trials[0]["faults_fired"], 2);
     assert!(trials[0]["records_consumed"].as_u64() > Some(5_000));
 }
 

@@ -341,5 +341,5 @@ fn the_workflow_does_what_it_says(place: &Place) {
             ran.push(arguments);
         }
     }
-    assert_eq!(ran.len(), 4, "{ran:?}");
+    assert_eq!(ran.len(), 5, "{ran:?}");
 }

@@ -12,6 +12,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_long_wait_is_named_with_a_measure_that_then_misses_it,
     added_partitions_and_stopped_consumers_expose_resets_and_retention,
     our_examples_fail_with_the_settings_that_they_warn_of,
+    a_harm_is_found_whatever_hides_it,
     a_weakening_has_its_librarys_name,
     an_accepted_weakening_fails_nothing,
     a_red_suite_is_refused_and_programs_are_not_checked,
@@ -138,6 +139,37 @@ fn our_examples_fail_with_the_settings_that_they_warn_of(place: &Place) {
     place.real(weak).ended(1).prints("unprocessed records: 5 of 5");
 }
 
+fn a_harm_is_found_whatever_hides_it(place: &Place) {
+    let shop = "producers = [{ name = 'shop', topic = 'orders', rate = 5 }]";
+    let orders = "topics = [{ name = 'orders', partitions = 3, config = { 'min.insync.replicas' = 2 } }]";
+    let aborts = "producers = [{ name = 'shop', topic = 'orders', rate = 5, config = { 'transactional.id' = 't' }, \
+        transactions = { size = 2, abort_rate = 0.3 } }]
+        workers = [{ name = 'billing', topics = ['orders'], consumer = { 'isolation.level' = 'read_committed' } }]";
+    let pipeline = "topics = [{ name = 'orders' }, { name = 'invoices' }]
+        workers = [{ name = 'billing', topics = ['orders'], program = 'transform', output_topic = 'invoices' }]
+        consumers = [{ name = 'mail', topic = 'invoices' }]";
+    let librdkafka = "workers = [{ name = 'billing', count = 2, topics = ['orders'], processing = '20ms', \
+        consumer = { 'trial.client' = 'librdkafka', 'auto.offset.reset' = 'earliest' } }]";
+    for (parts, shard, owner, result) in [
+        // A slow producer without keys leaves most partitions idle.
+        ([orders, shop, ""], 6, "orders", "missed"),
+        ([orders, shop, ""], 7, "orders", "not_forbidden"),
+        ([orders, aborts, ""], 14, "billing", "not_forbidden"),
+        ([pipeline, shop, ""], 19, "invoices", "missed"),
+        // The original skips records too.
+        ([orders, shop, librdkafka], 12, "billing", "not_checked"),
+    ] {
+        let head = "forbid = ['lost', 'skipped']\nduration = '20s'\nwarm_start = true\n";
+        place.write("suite/calm.toml", &(head.to_owned() + &parts.join("\n")));
+        let report = place
+            .real(&format!("mutate suite --json --no-write --shard {shard}/99"))
+            .json();
+        let mut rows = report[0]["weakenings"].as_array().expect("a list").iter();
+        let row = rows.find(|row| row["owner"] == owner).expect("a row");
+        assert_eq!(row["result"], result, "{row}");
+    }
+}
+
 fn a_weakening_has_its_librarys_name(place: &Place) {
     let sarama = r#"'trial.client' = 'sarama', 'Producer.RequiredAcks' = 'WaitForAll'"#;
     let scenario = CRASH.replace(r#"acks = "all""#, sarama).replace("\"duplicated\", ", "");
@@ -193,6 +225,11 @@ fn a_pass_by_luck_says_so(place: &Place) {
     let note = "no record was lost, but acks=1 in checkout does not promise that";
     let run = |flags: &str| place.real(&format!("run crash.toml --no-keep {flags}")).ended(0);
     run("--set producers.checkout.config.acks=1").prints(note);
+    for limit in ["at_most = { lost = 0 }", "forbid = ['lost-write']"] {
+        place.write("other.toml", &CRASH.replace("forbid =", &format!("{limit} #")));
+        let weak = "run other.toml --no-keep --set producers.checkout.config.acks=1";
+        place.real(weak).ended(0).prints(note);
+    }
     assert!(!run("").out.contains("does not promise"));
 }
 

@@ -49,19 +49,24 @@ impl Event {
         let kind = match self {
             Event::Failure(kind) => kind,
             Event::AddedPartitions => return (add_partitions(scenario, start), "partitions are added".to_owned()),
-            Event::ReadersDown => return (stop_readers(scenario, start), "all consumers are down".to_owned()),
+            Event::ReadersDown => return (stop_readers(scenario, start), "consumers are down".to_owned()),
         };
         let mut failure = Failure::of(kind);
         if let Target::Zone(zone) = aim {
             failure.domain = Domain::zone(&scenario.cluster, zone);
         }
+        let mut nodes = aim.clone();
         let who = match aim {
+            Target::LeaderOf(topic, partition) if kind == Kind::TwoBrokers => {
+                nodes = Target::Several(vec![nodes, Target::FollowerOf(topic.clone(), *partition)]);
+                format!("the {aim} and a follower")
+            }
             _ if !self.is_aimed() => failure.target(),
             Target::LeaderOf(..) if kind.has_lagging_followers() => format!("followers lag, and the {aim}"),
             Target::LeaderOf(..) => format!("the {aim}"),
             _ => aim.to_string(),
         };
-        let script = Script::aimed(&failure, aim.clone(), scenario, start, &BTreeSet::new());
+        let script = Script::aimed(&failure, nodes, scenario, start, &BTreeSet::new());
         (script, format!("{who} {}", kind.verb()))
     }
 }
@@ -85,8 +90,10 @@ fn add_partitions(scenario: &Scenario, start: Duration) -> Script {
     }
 }
 
+/// A stage of a pipeline is down in its own turn, so that the stages before it go on writing.
 fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
-    let workers = Vec::from_iter(scenario.workers.iter().flat_map(|one| instances(&one.name, one.count)));
+    let (stages, last): (Vec<_>, Vec<_>) = scenario.workers.iter().partition(|one| one.outputs().next().is_some());
+    let workers = Vec::from_iter(last.iter().flat_map(|one| instances(&one.name, one.count)));
     let consumers = Vec::from_iter(
         scenario
             .consumers
@@ -103,6 +110,10 @@ fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
     // A consumer without a group keeps its position only in memory.
     if !consumers.is_empty() {
         script.add(start, DOWNTIME, Pause(Target::Several(consumers)));
+    }
+    for stage in stages {
+        let members = instances(&stage.name, stage.count).collect();
+        script.add(script.end, DOWNTIME, Stop(Target::Several(members)));
     }
     script
 }

@@ -6,6 +6,7 @@
 //! ```
 
 mod event;
+mod harm;
 mod output;
 mod prune;
 mod trials;
@@ -23,17 +24,18 @@ use reports::escape::printable;
 use reports::requirements::{Kind as RequirementKind, Status};
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::runner::outcome::Limit;
+use sim_engine::sweep::luck;
 use sim_history::verdict::Check;
 use sim_scenario::faults::Target;
-use sim_scenario::toml_file::writer::{commented, text, texts};
+use sim_scenario::toml_file::writer::commented;
 
 use self::event::Event;
+use self::harm::Comparison;
 pub use self::output::{Finding, Report, Row};
 pub use self::trials::Trials;
-use self::trials::{Mutant, Run, Wait, run_each, weakened};
+use self::trials::{Mutant, Run, run_each, weakened};
 use self::variant::Variant;
 use self::weakenings::Weakening;
-use crate::results::Subject;
 
 /// A failure is tried with this many of a file's seeds.
 const SEARCH_SEEDS: u64 = 3;
@@ -107,6 +109,8 @@ struct NewScenario {
     path: PathBuf,
     /// Each with the name of its weakening.
     exposed: Vec<(&'static str, Mutant)>,
+    /// Whether it is a measure that one of them breaks.
+    needs_measures: bool,
 }
 
 struct Search<'a, 'b> {
@@ -146,6 +150,12 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         search.originals.push(run);
     }
     let mut report = Report::new();
+    for (file, run) in suite.iter().zip(&search.originals) {
+        let notes = luck::notes(&file.scenario, &run.requirements).into_iter();
+        report
+            .warnings
+            .extend(notes.map(|note| format!("{}: {note}", file.scenario.name)));
+    }
     let (shard, shards) = options.shard.unwrap_or((1, 1));
     for weakening in weakenings::ALL
         .iter()
@@ -155,6 +165,20 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         report.rows.extend(search.rows(weakening));
     }
     search.prune(&mut report.rows);
+    for accepted in &options.accepted {
+        let owners = report.rows.iter().filter(|row| row.name == accepted.weakening);
+        let owners = Vec::from_iter(owners.map(|row| row.owner.as_str()));
+        if let Some(owner) = accepted
+            .owner
+            .as_deref()
+            .filter(|owner| !owners.is_empty() && !owners.contains(owner))
+        {
+            let (name, owners) = (&accepted.weakening, owners.join(", "));
+            report
+                .warnings
+                .push(format!("`--accept` names {owner}, but {name} applies to {owners}"));
+        }
+    }
     for new in search.new_scenarios.iter().filter(|_| !options.is_dry_run) {
         let written = search.write(new);
         written.map_err(|error| MutateError::Write(new.path.clone(), error))?;
@@ -224,7 +248,10 @@ impl Search<'_, '_> {
                         );
                     }
                     Ok(run) => {
-                        if let Some(harm) = self.harm(mutant, base, &run, &self.originals[base], "") {
+                        if let Some(harm) = self
+                            .comparison(mutant, base, [&run, &self.originals[base]], "")
+                            .new_harm()
+                        {
                             rows.note(mutant, Finding::NotForbidden, harm);
                         }
                     }
@@ -281,8 +308,8 @@ impl Search<'_, '_> {
                 undecided.retain(|mutant| !is_aimed || mutant.aims.contains(aim));
                 match self.candidate(base, event, aim, &undecided) {
                     Some(Ok(candidate)) => {
-                        for (mutant, harm) in self.try_candidate(candidate, &undecided, rows) {
-                            rows.note(mutant, Finding::NotForbidden, harm);
+                        for (mutant, finding, harm) in self.try_candidate(candidate, &undecided, rows) {
+                            rows.note(mutant, finding, harm);
                         }
                     }
                     Some(Err(why)) => {
@@ -295,8 +322,9 @@ impl Search<'_, '_> {
             }
         }
         // The weakening's own failures describe its harm best, so these come last.
-        for (mutant, harm) in harms_in_earlier {
-            rows.note(mutant, Finding::NotForbidden, harm);
+        harms_in_earlier.retain(|(_, finding, _)| *finding == Finding::NotForbidden);
+        for (mutant, finding, harm) in harms_in_earlier {
+            rows.note(mutant, finding, harm);
         }
     }
 
@@ -306,7 +334,7 @@ impl Search<'_, '_> {
         index: usize,
         mutants: &[&'m Mutant],
         rows: &mut Rows,
-    ) -> Vec<(&'m Mutant, String)> {
+    ) -> Vec<(&'m Mutant, Finding, String)> {
         let mut harms = Vec::new();
         let seeds = self.search_seeds(&self.candidates[index].file);
         for (mutant, run) in run_each(&self.candidates[index].file, mutants, &seeds, self.trials) {
@@ -318,10 +346,14 @@ impl Search<'_, '_> {
             } = &self.candidates[index];
             let when = format!(" when {}", variant.title);
             match run {
-                Ok(Run {
-                    failure: Some(failure), ..
-                }) => match self.adopt(index) {
+                Ok(
+                    ref run @ Run {
+                        failure: Some(ref failure),
+                        ..
+                    },
+                ) => match self.adopt(index) {
                     Ok(new) => {
+                        new.needs_measures |= run.needs_measures();
                         rows.note(mutant, Finding::Missed, format!("it breaks {failure}{when}"));
                         let row = rows.0.get_mut(&mutant.owner).expect("each mutant has a row");
                         row.scenario = Some(new.path.clone());
@@ -329,44 +361,26 @@ impl Search<'_, '_> {
                     }
                     Err(why) => rows.note(mutant, Finding::NotChecked, why),
                 },
-                Ok(run) => harms.extend(
-                    self.harm(mutant, *base, &run, original, &when)
-                        .map(|harm| (mutant, harm)),
-                ),
+                Ok(run) => {
+                    let comparison = self.comparison(mutant, *base, [&run, original], &when);
+                    harms.extend(comparison.new_harm().map(|harm| (mutant, Finding::NotForbidden, harm)));
+                    harms.extend(comparison.waived_harm().map(|harm| (mutant, Finding::NotChecked, harm)));
+                }
                 Err(why) => rows.note(mutant, Finding::NotChecked, why),
             }
         }
         harms
     }
 
-    /// What a mutant did in a passing `run` that the file does neither in its own faults nor in `original`, and the
-    /// requirement that would forbid it.
-    fn harm(&self, mutant: &Mutant, base: usize, run: &Run, original: &Run, when: &str) -> Option<String> {
-        let Loaded { scenario, path, .. } = &self.suite[base];
-        let path = path.display();
-        let originals = [original, &self.originals[base]];
-        let count = run.new_harm(originals, &mutant.subjects);
-        if let Some(count) = count.filter(|count| !scenario.counts_at_most.contains_key(count)) {
-            let forbid = texts(&[&scenario.forbid[..], &[count.key().to_owned()]].concat());
-            return Some(format!(
-                "{} records{when}; in {path}, write `forbid = {forbid}`",
-                count.name()
-            ));
+    fn comparison<'c>(&'c self, mutant: &'c Mutant, base: usize, runs: [&'c Run; 2], when: &'c str) -> Comparison<'c> {
+        Comparison {
+            file: &self.suite[base],
+            subjects: &mutant.subjects,
+            weakened: &runs[0].harms,
+            original: &runs[1].harms,
+            own: &self.originals[base].harms,
+            when,
         }
-        let Wait {
-            subject,
-            seconds,
-            bound,
-        } = run.new_wait(originals, &mutant.subjects)?;
-        let measure = match subject {
-            Subject::Group(name) => format!("recovery({name})"),
-            Subject::Topic(name) => format!("gap({name})"),
-            _ => return None,
-        };
-        let measure = format!("{{ that = {}, below = \"{bound}s\" }}", text(&measure));
-        Some(format!(
-            "a wait of {seconds:.0} s{when}; in {path}, add `{measure}` to `measures`"
-        ))
     }
 
     /// The candidate for a failure. It is `None` if there is nothing to try.
@@ -424,7 +438,11 @@ impl Search<'_, '_> {
                 forbid.retain(|id| missed.kind != RequirementKind::Forbid || title(id) != missed.name);
             }
             let is_narrower = forbid != self.suite[base].scenario.forbid;
-            let waiving = whole.waiving(is_narrower.then_some(&forbid), drops_measures);
+            let waiving = Variant {
+                forbid: is_narrower.then(|| forbid.clone()),
+                drops_measures,
+                ..whole.clone()
+            };
             if waiving == variant {
                 return Err(format!("the file itself breaks {failure} when {}", variant.title));
             }
@@ -473,6 +491,7 @@ impl Search<'_, '_> {
             candidate: index,
             path: paths.find(is_free).expect("the numbers do not end"),
             exposed: Vec::new(),
+            needs_measures: false,
         });
         Ok(self.new_scenarios.last_mut().expect("one was just added"))
     }
@@ -486,6 +505,11 @@ impl Search<'_, '_> {
             "This fails with each of these settings, which the included file lets pass:\n{exposed}"
         ));
         let mut file = OpenOptions::new().write(true).create_new(true).open(&new.path)?;
+        // A bound that is added to the included file later is for that file's faults.
+        let variant = Variant {
+            drops_measures: variant.drops_measures || !new.needs_measures,
+            ..variant.clone()
+        };
         file.write_all((comment + &variant.text(&included)).as_bytes())
     }
 }

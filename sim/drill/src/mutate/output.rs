@@ -22,6 +22,8 @@ pub struct Report {
     pub written: Vec<PathBuf>,
     /// The scenarios that were left out.
     pub not_run: Requirements,
+    /// Settings that are weak already, and mistakes in `--accept`.
+    pub warnings: Vec<String>,
 }
 
 /// One weakening of one topic or client.
@@ -98,6 +100,7 @@ impl Report {
             rows: Vec::new(),
             written: Vec::new(),
             not_run: Requirements::default(),
+            warnings: Vec::new(),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Drops the new scenarios that others make needless.
 
-use super::trials::{Mutant, run_each};
+use super::trials::{Mutant, Run, run_each};
 use super::{Candidate, Row, Search};
 
 impl Search<'_, '_> {
@@ -12,8 +12,11 @@ impl Search<'_, '_> {
                 index += 1;
                 continue;
             };
-            for (successor, detail, name, mutant) in successors {
+            for (successor, run, name, mutant) in successors {
                 let new = &mut self.new_scenarios[successor];
+                new.needs_measures |= run.needs_measures();
+                let title = &self.candidates[new.candidate].variant.title;
+                let detail = format!("it breaks {} when {title}", run.failure.unwrap_or_default());
                 for row in rows
                     .iter_mut()
                     .filter(|row| row.name == name && row.owner == mutant.owner)
@@ -27,29 +30,28 @@ impl Search<'_, '_> {
     }
 
     /// For each mutant of a new scenario, the index of a later one that it fails too, and how. `None` if one has none.
-    fn successors(&mut self, index: usize) -> Option<Vec<(usize, String, &'static str, Mutant)>> {
+    fn successors(&mut self, index: usize) -> Option<Vec<(usize, Run, &'static str, Mutant)>> {
         let new = &self.new_scenarios[index];
         let mut successors = Vec::new();
         for exposed in new.exposed.chunk_by(|one, other| one.0 == other.0) {
             let mut left = Vec::from_iter(exposed.iter().map(|(_, mutant)| mutant));
             for (successor, later) in self.new_scenarios.iter().enumerate().skip(index + 1) {
-                let Candidate {
-                    base, variant, file, ..
-                } = &self.candidates[later.candidate];
+                let Candidate { base, file, .. } = &self.candidates[later.candidate];
                 if *base != self.candidates[new.candidate].base {
                     continue;
                 }
                 // A failure in only some seeds is luck, which the next edit of the file may end.
-                let mut failing = Vec::from_iter(left.iter().map(|mutant| (*mutant, String::new())));
+                let mut failing = Vec::from_iter(left.iter().map(|mutant| (*mutant, Run::default())));
                 for seed in self.search_seeds(file) {
                     let mutants = Vec::from_iter(failing.iter().map(|(mutant, _)| *mutant));
                     let runs = run_each(file, &mutants, &(seed..seed + 1), self.trials).into_iter();
-                    failing = Vec::from_iter(runs.filter_map(|(mutant, run)| Some((mutant, run.ok()?.failure?))));
+                    failing = Vec::from_iter(
+                        runs.filter_map(|(mutant, run)| Some((mutant, run.ok().filter(|run| run.failure.is_some())?))),
+                    );
                 }
-                for (mutant, failure) in failing {
+                for (mutant, run) in failing {
                     left.retain(|other| other.owner != mutant.owner);
-                    let detail = format!("it breaks {failure} when {}", variant.title);
-                    successors.push((successor, detail, exposed[0].0, mutant.clone()));
+                    successors.push((successor, run, exposed[0].0, mutant.clone()));
                 }
             }
             if !left.is_empty() {

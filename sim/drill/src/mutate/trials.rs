@@ -1,32 +1,20 @@
 //! Runs a file with some weakenings at once, and tells which of them makes it fail.
 
 use core::ops::Range;
-use std::collections::{BTreeMap, BTreeSet};
 
-use reports::account::Count;
-use reports::requirements::{Requirements, Status};
+use reports::requirements::{Kind, Requirements, Status};
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::{Outcome, Verdict};
 use sim_scenario::faults::Target;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::toml_file::assignment::Assignment;
 
+use super::harm::Harms;
 use super::weakenings::Edit;
 use crate::results::Subject;
 
 /// Runs a scenario with some seeds, in order, until one fails. Returns false, and runs nothing, if the budget is spent.
 pub type Trials<'a> = &'a mut dyn FnMut(&Scenario, Range<u64>, &mut dyn FnMut(&Outcome)) -> bool;
-
-/// The counts that no sound system has under a single failure, the gravest first.
-const HARMS: [Count; 7] = [
-    Count::Lost,
-    Count::Skipped,
-    Count::Duplicated,
-    Count::Reordered,
-    Count::OutOfOrder,
-    Count::Failed,
-    Count::Repeated,
-];
 
 /// An edit in a spelling that its file accepts.
 #[derive(Clone)]
@@ -57,24 +45,13 @@ impl Mutant {
     }
 }
 
-/// A wait that a measure could forbid.
-pub(super) struct Wait<'a> {
-    pub subject: &'a Subject,
-    pub seconds: f64,
-    /// The originals stay below it.
-    pub bound: f64,
-}
-
 /// What the trials of one scenario came to.
 #[derive(Clone, Default)]
 pub(super) struct Run {
     /// Why it failed.
     pub failure: Option<String>,
     pub requirements: Requirements,
-    /// The harms of each trial.
-    harms: Vec<BTreeSet<(Subject, Count)>>,
-    /// The longest outage of each topic and the longest recovery of each group, in seconds, in each trial.
-    waits: BTreeMap<Subject, Vec<f64>>,
+    pub harms: Vec<Harms>,
 }
 
 impl Run {
@@ -105,50 +82,13 @@ impl Run {
             let signature = || outcome.judgement.cause.as_ref().map(ToString::to_string);
             self.failure = Some(missed.map(|one| one.title()).or_else(signature).unwrap_or_default());
         }
-        let mut harms = BTreeSet::new();
-        for count in HARMS {
-            let subject = if count.is_of_groups() {
-                Subject::Group
-            } else {
-                Subject::Topic
-            };
-            let harmed = details.account.amounts(count).filter(|(_, amount)| amount.records > 0);
-            harms.extend(harmed.map(|(name, _)| (subject(name.to_owned()), count)));
-        }
-        self.harms.push(harms);
-        let topics = details.account.topics.iter();
-        let outages = topics.map(|(name, topic)| (Subject::Topic(name.clone()), topic.longest_outage));
-        let groups = details.account.groups.iter();
-        for (subject, wait) in outages.chain(groups.map(|(name, group)| (Subject::Group(name.clone()), group.recovery)))
-        {
-            self.waits.entry(subject).or_default().push(wait.unwrap_or(0.0));
-        }
+        self.harms.push(Harms::of(details));
     }
 
-    /// The gravest harm to these subjects that is in each of its trials, and in none of the originals'.
-    pub fn new_harm(&self, originals: [&Run; 2], subjects: &[Subject]) -> Option<Count> {
-        let is_new = |harm: &(Subject, Count)| {
-            let mut before = originals.iter().flat_map(|original| &original.harms);
-            self.harms.iter().all(|harms| harms.contains(harm)) && !before.any(|harms| harms.contains(harm))
-        };
-        HARMS
-            .into_iter()
-            .find(|count| subjects.iter().any(|subject| is_new(&(subject.clone(), *count))))
-    }
-
-    /// A subject that waits far longer in each of its trials than in any of the originals'.
-    pub fn new_wait<'a>(&self, originals: [&Run; 2], subjects: &'a [Subject]) -> Option<Wait<'a>> {
-        subjects.iter().find_map(|subject| {
-            let before = originals.iter().filter_map(|original| original.waits.get(subject));
-            // Other seeds must keep the bound too, and a failover varies by about half of its length.
-            let bound = (before.flatten().copied().fold(0.0, f64::max) * 1.5 + 5.0).ceil();
-            let seconds = self.waits.get(subject)?.iter().copied().reduce(f64::min)?;
-            (seconds > bound).then_some(Wait {
-                subject,
-                seconds,
-                bound,
-            })
-        })
+    /// Whether a measure is why it failed.
+    pub fn needs_measures(&self) -> bool {
+        let mut missed = self.requirements.iter().filter(|one| one.status == Status::Missed);
+        missed.any(|one| one.kind == Kind::Measure && Some(one.title()) == self.failure)
     }
 
     fn blames(&self, subject: &Subject) -> Option<String> {
@@ -203,7 +143,7 @@ pub(super) fn run_each<'a>(
                     *mutant,
                     Ok(Run {
                         failure,
-                        ..Run::default()
+                        ..failed.clone()
                     }),
                 ));
             }

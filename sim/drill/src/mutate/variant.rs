@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::{PlannedFault, Target};
-use sim_scenario::scenario::{self, Scenario};
+use sim_scenario::scenario::{self, Keys, Scenario};
 use sim_scenario::toml_file::writer::{duration, text, texts};
 
 use super::event::{Event, STALE_METADATA};
@@ -12,15 +12,18 @@ use crate::timing::has_short_retention;
 
 /// The cluster gets this long to recover from the file's own faults, and from the added ones.
 const CALM: Duration = Duration::from_secs(20);
+/// With this many, hardly any partition is left without a key.
+const KEYS_PER_PARTITION: u32 = 10;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Variant {
     pub event: Event,
     /// `the leader of orders/0 crashes`
     pub title: String,
-    /// Keys that lift the requirements which the file itself does not keep in this failure.
-    waivers: String,
-    body: String,
+    /// It replaces the file's, which the file itself does not keep in this failure.
+    pub forbid: Option<Vec<String>>,
+    pub drops_measures: bool,
+    pub body: String,
 }
 
 impl Variant {
@@ -56,6 +59,23 @@ impl Variant {
         };
         for producers in &original.producers {
             let mut keys = metadata_age("config", Duration::from_secs(1));
+            let topics = original
+                .topics
+                .iter()
+                .filter(|topic| producers.topics.contains(&topic.name));
+            let partitions = topics.map(|topic| topic.partitions).max().unwrap_or(1);
+            let enough = KEYS_PER_PARTITION * partitions;
+            let has_few_keys = match producers.keys.distribution {
+                Keys::None => true,
+                Keys::Uniform { count } => count < enough.into(),
+                _ => false,
+            };
+            // Without keys, a slow producer sticks to one partition for minutes.
+            if event.is_aimed() && partitions > 1 && has_few_keys {
+                keys += &format!(
+                    "keys = {{ distribution = \"uniform\", count = {enough} }}    # so that every partition gets records\n"
+                );
+            }
             if producers.stop.is_some_and(|stop| stop < end) {
                 keys += &format!("stop = {}\n", duration(end));
             }
@@ -82,37 +102,25 @@ impl Variant {
         Some(Variant {
             event,
             title,
-            waivers: String::new(),
+            forbid: None,
+            drops_measures: false,
             body,
         })
     }
 
-    /// The same with another `forbid`, or without measures.
-    pub fn waiving(&self, forbid: Option<&[String]>, drops_measures: bool) -> Variant {
-        let mut waivers = String::new();
-        if let Some(forbid) = forbid {
-            waivers += &format!(
+    pub fn text(&self, included: &str) -> String {
+        let teaches = text(&format!("What happens when {}.", self.title));
+        let mut head = format!("include = {}\nteaches = {teaches}\n", text(included));
+        if let Some(forbid) = &self.forbid {
+            head += &format!(
                 "forbid = {}    # the others cannot hold in this failure\n",
                 texts(forbid)
             );
         }
-        if drops_measures {
-            waivers += "measures = []    # their bounds are for other faults\n";
+        if self.drops_measures {
+            head += "measures = []    # bounds in the included file are for its own faults\n";
         }
-        Variant {
-            waivers,
-            ..self.clone()
-        }
-    }
-
-    pub fn text(&self, included: &str) -> String {
-        let teaches = text(&format!("What happens when {}.", self.title));
-        format!(
-            "include = {}\nteaches = {teaches}\n{}{}",
-            text(included),
-            self.waivers,
-            self.body
-        )
+        head + &self.body
     }
 }
 

@@ -97,7 +97,11 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "two-replicas",
-        events: &[Failure(Kind::BrokerCrash), Failure(Kind::DiskLoss)],
+        events: &[
+            Failure(Kind::BrokerCrash),
+            Failure(Kind::DiskLoss),
+            Failure(Kind::TwoBrokers),
+        ],
         edits: |scenario| topics(scenario, "", |topic| replicas(topic, 2)),
     },
     Weakening {

@@ -7,12 +7,13 @@ use reports::requirements::{Kind, Requirements, Status};
 use crate::scenario::{CommitMode, Scenario};
 use crate::toml_file::libraries;
 
-/// A line for each count whose `forbid` was met by luck.
+/// A line for each count that is forbidden, and is 0 only by luck.
 pub fn notes(scenario: &Scenario, results: &Requirements) -> Vec<String> {
     let is_met = |count: &Count| {
-        results
-            .get(Kind::Forbid, count.key())
-            .is_some_and(|one| one.status == Status::Met)
+        results.iter().any(|one| {
+            let allows_none = one.kind == Kind::Forbid || one.kind == Kind::AtMost && one.limit == 0;
+            allows_none && one.status == Status::Met && one.is_about(*count)
+        })
     };
     let note = |count: Count| {
         let (name, weak) = (count.name(), weak_setting(scenario, count)?);
@@ -20,7 +21,13 @@ pub fn notes(scenario: &Scenario, results: &Requirements) -> Vec<String> {
             "no record was {name}, but {weak} does not promise that; `trial drill` shows when it fails"
         ))
     };
-    let counts = [Count::Lost, Count::Duplicated, Count::Reordered, Count::Skipped];
+    let counts = [
+        Count::Lost,
+        Count::Duplicated,
+        Count::Reordered,
+        Count::OutOfOrder,
+        Count::Skipped,
+    ];
     counts.into_iter().filter(is_met).filter_map(note).collect()
 }
 
@@ -42,12 +49,15 @@ fn weak_setting(scenario: &Scenario, count: Count) -> Option<String> {
             Some(format!("a single replica of {}", topic.name))
         }),
         Count::Duplicated => writer("enable.idempotence", repeats_batches),
-        Count::Reordered => writer("enable.idempotence", |config| {
+        Count::Reordered | Count::OutOfOrder => writer("enable.idempotence", |config| {
             repeats_batches(config) && config.max_in_flight_requests_per_connection > 1
         }),
         _ => scenario.workers.iter().find_map(|workers| match workers.commit {
             CommitMode::Before => Some(format!("commit=before in {}", workers.name)),
             CommitMode::AsyncPool { .. } => Some(format!("commit=async-pool in {}", workers.name)),
+            _ if !workers.is_share() && workers.consumer_of(1).commits_record_in_progress() => {
+                Some(format!("the background commit of {}", workers.name))
+            }
             _ => None,
         }),
     }

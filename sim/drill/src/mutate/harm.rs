@@ -1,0 +1,173 @@
+//! What a weakening does to records although no requirement fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use reports::account::Count;
+use reports::details::Details;
+use sim_engine::load::files::Loaded;
+use sim_scenario::toml_file::writer::{text, texts};
+
+use crate::results::Subject;
+
+/// The counts that no sound system has under a single failure, the gravest first. For a group, `Aborted` stands for
+/// aborted records that it processed.
+const COUNTS: [Count; 8] = [
+    Count::Lost,
+    Count::Skipped,
+    Count::Duplicated,
+    Count::Reordered,
+    Count::OutOfOrder,
+    Count::Failed,
+    Count::Aborted,
+    Count::Repeated,
+];
+
+/// The harms of one trial.
+#[derive(Clone, Default)]
+pub(super) struct Harms {
+    counts: BTreeSet<(Subject, Count)>,
+    /// The longest outage of each topic, and the 99th percentile of each group's delays, in seconds.
+    waits: BTreeMap<Subject, f64>,
+}
+
+impl Harms {
+    pub fn of(details: &Details) -> Harms {
+        let account = &details.account;
+        let mut harms = Harms::default();
+        for count in COUNTS.into_iter().filter(|count| *count != Count::Aborted) {
+            let subject = if count.is_of_groups() {
+                Subject::Group
+            } else {
+                Subject::Topic
+            };
+            let harmed = account.amounts(count).filter(|(_, amount)| amount.records > 0);
+            harms
+                .counts
+                .extend(harmed.map(|(name, _)| (subject(name.to_owned()), count)));
+        }
+        for (name, topic) in &account.topics {
+            harms
+                .waits
+                .insert(Subject::Topic(name.clone()), topic.longest_outage.unwrap_or(0.0));
+        }
+        for figures in details.figures.trials() {
+            for (name, group) in &figures.groups {
+                let delay = group.delay.map_or(0.0, |delay| delay.p99_ms / 1e3);
+                harms.waits.insert(Subject::Group(name.clone()), delay);
+            }
+            for (name, inputs) in &figures.inputs {
+                let topics = Vec::from_iter(inputs.iter().filter_map(|topic| account.topics.get(topic)));
+                let aborted: u64 = topics.iter().map(|topic| topic.aborted.records).sum();
+                let sent: u64 = topics
+                    .iter()
+                    .map(|topic| topic.acknowledged.records + topic.failed.records)
+                    .sum();
+                let group = Subject::Group(name.clone());
+                if aborted > 0 && account.records_of(&group) + aborted > sent {
+                    harms.counts.insert((group, Count::Aborted));
+                }
+            }
+        }
+        harms
+    }
+
+    fn wait(&self, subject: &Subject) -> f64 {
+        self.waits.get(subject).copied().unwrap_or(0.0)
+    }
+}
+
+/// The trials of a mutant, beside those of the file that it weakens.
+pub(super) struct Comparison<'a> {
+    pub file: &'a Loaded,
+    pub subjects: &'a [Subject],
+    pub weakened: &'a [Harms],
+    /// The same seeds in the same failure.
+    pub original: &'a [Harms],
+    /// The file's own trials, which must keep any requirement that is suggested.
+    pub own: &'a [Harms],
+    /// ` when the leader of orders/0 crashes`, or empty for the file's own faults.
+    pub when: &'a str,
+}
+
+impl Comparison<'_> {
+    /// The gravest harm that only the mutant does, with the requirement that would forbid it.
+    pub fn new_harm(&self) -> Option<String> {
+        let Loaded { scenario, path, .. } = self.file;
+        let is_unlimited = |count: &Count| !scenario.counts_at_most.contains_key(count) && !self.is_forbidden(*count);
+        let Some(count) = COUNTS
+            .into_iter()
+            .filter(is_unlimited)
+            .find(|count| self.is_new(*count))
+        else {
+            return self.subjects.iter().find_map(|subject| self.new_wait(subject));
+        };
+        if count == Count::Aborted {
+            return Some(format!(
+                "it processes aborted records{}, which no count includes",
+                self.when
+            ));
+        }
+        let forbid = texts(&[&scenario.forbid[..], &[count.key().to_owned()]].concat());
+        let (name, when, path) = (count.name(), self.when, path.display());
+        Some(format!("{name} records{when}; in {path}, write `forbid = {forbid}`"))
+    }
+
+    /// A forbidden count that the mutant has. Since it passed, the original has that too, and it was waived.
+    pub fn waived_harm(&self) -> Option<String> {
+        let is_shown = |count: &Count| {
+            let mut subjects = self.subjects.iter();
+            subjects.any(|subject| {
+                self.weakened
+                    .iter()
+                    .any(|trial| trial.counts.contains(&(subject.clone(), *count)))
+            })
+        };
+        let count = COUNTS
+            .into_iter()
+            .filter(|count| self.is_forbidden(*count))
+            .find(is_shown)?;
+        Some(format!("the file itself has {} records{}", count.name(), self.when))
+    }
+
+    fn is_forbidden(&self, count: Count) -> bool {
+        let mut names = self.file.scenario.forbid.iter();
+        names.any(|name| name == count.key() || count.checks().contains(&name.as_str()))
+    }
+
+    fn is_new(&self, count: Count) -> bool {
+        self.subjects.iter().any(|subject| {
+            let has = |trial: &Harms| trial.counts.contains(&(subject.clone(), count));
+            // Under at-least-once delivery, it is chance whether a failure repeats records.
+            let is_shown = if count == Count::Repeated {
+                self.weakened.iter().all(has)
+            } else {
+                self.weakened.iter().any(has)
+            };
+            is_shown && !self.original.iter().chain(self.own).any(has)
+        })
+    }
+
+    fn new_wait(&self, subject: &Subject) -> Option<String> {
+        // A failover varies by about half of its length from seed to seed.
+        let with_margin = |seconds: f64| (seconds * 1.5 + 5.0).ceil();
+        let longest = |trials: &[Harms]| trials.iter().map(|trial| trial.wait(subject)).fold(0.0, f64::max);
+        let pairs = self.weakened.iter().zip(self.original);
+        let mut waits = pairs.map(|(weakened, original)| (weakened.wait(subject), original.wait(subject)));
+        let (seconds, usual) = waits.find(|(seconds, usual)| *seconds > with_margin(*usual))?;
+        let harm = format!("a wait of {seconds:.0} s instead of {usual:.0} s{}", self.when);
+        let bound = with_margin(longest(self.original).max(longest(self.own)));
+        let measure = match subject {
+            _ if longest(self.weakened) <= bound => return Some(harm),
+            Subject::Group(name) => format!(
+                "{}, within = \"{bound}s\", above = 99",
+                text(&format!("on_time({name})"))
+            ),
+            Subject::Topic(name) => format!("{}, below = \"{bound}s\"", text(&format!("gap({name})"))),
+            _ => return Some(harm),
+        };
+        Some(format!(
+            "{harm}; in {}, add `{{ that = {measure} }}` to `measures`",
+            self.file.path.display()
+        ))
+    }
+}
