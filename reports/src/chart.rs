@@ -1,5 +1,7 @@
 //! What plots, thumbnails and the HTML report agree on: the scale of rates, start-up, peaks and marked records.
 
+pub mod steady;
+
 use core::cmp::Reverse;
 use std::collections::BTreeSet;
 

@@ -7,6 +7,7 @@
 
 mod bands;
 mod capacity;
+mod close_ups;
 mod compare;
 mod delay;
 mod events;

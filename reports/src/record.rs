@@ -7,6 +7,7 @@
 //! review.
 
 mod backlog;
+mod close_up;
 mod delay;
 mod file;
 mod json;
@@ -15,6 +16,7 @@ mod operations;
 mod owners;
 mod share;
 
+pub use close_up::CloseUp;
 pub use delay::DelaySeries;
 pub use file::{LoadError, SaveError, load, save};
 pub use json::to_json;
@@ -573,6 +575,17 @@ impl RunRecord {
             if !(series.bucket_seconds.is_finite() && series.bucket_seconds > 0.0) {
                 return Err(Invalid::Bucket(series.bucket_seconds));
             }
+        }
+        for close_up in &self.operations.close_ups {
+            if !(close_up.bucket_seconds.is_finite() && close_up.bucket_seconds > 0.0) {
+                return Err(Invalid::Bucket(close_up.bucket_seconds));
+            }
+            let mut numbers = close_up
+                .produced
+                .iter()
+                .chain(&close_up.useful_throughput)
+                .chain([&close_up.from]);
+            numbers.try_for_each(|number| proper("close_ups", *number))?;
         }
         for latency in &self.latencies {
             let values = [("p50", &latency.p50), ("p99", &latency.p99), ("max", &latency.max)];

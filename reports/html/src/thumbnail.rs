@@ -27,8 +27,8 @@ pub(crate) fn charts(record: &RunRecord) -> String {
 }
 
 fn throughput(record: &RunRecord) -> String {
-    let useful = record.useful_throughput();
-    let range = &record.operations.useful_range;
+    let useful = &chart::steady::rates(record.useful_throughput(), record.bucket_seconds)[..];
+    let range = chart::steady::range(&record.operations.useful_range, useful, 1.0);
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let retried = retries(record);
     let dead_lettered = sum_over_groups(record, |group| &group.dead_lettered);

@@ -5,9 +5,9 @@ mod events;
 use self::events::Event;
 use super::lanes::{self, Room};
 use super::scene::{Anchor, Colour, Point, Scene, Text, WIDTH};
-use super::sheet::{BAD, INK, LEFT, MARGIN, QUIET, SMALL};
+use super::sheet::{INK, LEFT, MARGIN, QUIET, SMALL};
 use super::{marks, text, ticks};
-use crate::chart;
+use crate::chart::{self, steady};
 use crate::curves::Curves;
 use crate::numbers::{counted, decimal, thousands};
 
@@ -87,12 +87,12 @@ struct Lines<'a> {
 /// The plot of named sets of trials. A single set also shows the curves of its worst seed.
 pub fn scene(title: &str, sets: &[(&str, &[Curves])]) -> Scene {
     let (worst, note) = match sets {
-        [(_, trials)] => (Curves::worst(trials), " · red: the worst seed"),
+        [(_, trials)] => (Curves::worst(trials), " · black: the worst seed"),
         _ => (None, ""),
     };
     let lines = Lines {
         trials: worst.map_or(&[], std::slice::from_ref),
-        colour: BAD,
+        colour: INK,
         width: 1.2,
     };
     let key = format!("line: median · band: lowest to highest seed{note}");
@@ -289,6 +289,14 @@ impl Panels<'_> {
 
 /// Samples the trials in the middle of each of their steps, so that no peak is missed. A trial counts until it ends.
 fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
+    let drawn = |trial: &Curves| match curve {
+        Curve::Lag => trial.lag.clone(),
+        _ => steady::rates(curve.of(trial), trial.step_seconds),
+    };
+    let drawn = Vec::from_iter(trials.iter().map(drawn));
+    // Without thinning, a range is that of buckets of half a second.
+    let range = |(trial, rates): (&Curves, &Vec<f64>)| steady::range(&trial.useful_range, rates, 0.5);
+    let ranges = Vec::from_iter(trials.iter().zip(&drawn).map(range));
     let mut times = Vec::new();
     for trial in trials {
         times.extend((0..curve.of(trial).len()).map(|step| (step as f64 + 0.5) * trial.step_seconds));
@@ -296,8 +304,9 @@ fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
     times.sort_by(f64::total_cmp);
     times.dedup();
     let sample = |seconds: f64| {
-        let value = |trial: &Curves| curve.of(trial).get((seconds / trial.step_seconds) as usize).copied();
-        let mut values: Vec<f64> = trials.iter().filter_map(value).collect();
+        let step = |trial: &Curves| (seconds / trial.step_seconds) as usize;
+        let values = trials.iter().zip(&drawn);
+        let mut values = Vec::from_iter(values.filter_map(|(trial, values)| values.get(step(trial)).copied()));
         values.sort_by(f64::total_cmp);
         let mut sample = Sample {
             seconds,
@@ -306,8 +315,8 @@ fn band(trials: &[Curves], curve: Curve) -> Vec<Sample> {
             max: *values.last()?,
         };
         if curve == Curve::Processed {
-            for trial in trials {
-                if let Some((lowest, highest)) = trial.useful_range.get((seconds / trial.step_seconds) as usize) {
+            for (trial, range) in trials.iter().zip(&ranges) {
+                if let Some((lowest, highest)) = range.get(step(trial)) {
                     sample.min = sample.min.min(*lowest);
                     sample.max = sample.max.max(*highest);
                 }

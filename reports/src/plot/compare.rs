@@ -5,7 +5,7 @@ use super::operations::{self, CROSS_ZONE, Line, RECEIVED, SENT, THROTTLE_TIME, T
 use super::scene::{Anchor, Colour, HEIGHT, Mark, Scene, Text, WIDTH};
 use super::sheet::{INK, QUIET, SMALL};
 use super::{marks, share, text, ticks};
-use crate::chart;
+use crate::chart::{self, steady};
 use crate::latency::Span;
 use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
@@ -51,7 +51,7 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
     let worst = drawn.copied().max().unwrap_or(0);
     let seconds = records.iter().map(|record| record.sim_seconds).fold(1.0, f64::max);
     let said =
-        "above: records/s processed; below: lag of each partition, the highest in red; all runs share their scales";
+        "above: records/s processed; below: lag of each partition, the highest in orange; all runs share their scales";
     let mut scene = headed("Lag compared", name, said);
     if fields.is_empty() {
         return scene;
@@ -95,7 +95,12 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
 }
 
 fn throughput_axis(records: &[RunRecord]) -> f64 {
-    let axis = |record: &RunRecord| chart::rate_axis_of(record, [record.useful_throughput()]);
+    let axis = |record: &RunRecord| {
+        chart::rate_axis_of(
+            record,
+            [&steady::rates(record.useful_throughput(), record.bucket_seconds)[..]],
+        )
+    };
     records.iter().map(axis).fold(0.0, f64::max)
 }
 
@@ -275,10 +280,14 @@ impl Panel {
     fn throughput(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
         self.grid(scene, record, values);
         let at = |bucket: usize, rate: f64| self.at((bucket as f64 + 0.5) * record.bucket_seconds, rate);
-        let range = record.operations.useful_range.iter().enumerate();
-        let pairs = range.map(|(bucket, (lowest, highest))| (at(bucket, *lowest), at(bucket, *highest)));
+        let rates = steady::rates(record.useful_throughput(), record.bucket_seconds);
+        let range = steady::range(&record.operations.useful_range, &rates, 1.0);
+        let pairs = range
+            .iter()
+            .enumerate()
+            .map(|(bucket, (lowest, highest))| (at(bucket, *lowest), at(bucket, *highest)));
         marks::range(scene, pairs, OTHERS[0].alpha(0.2));
-        let rates = record.useful_throughput().iter().copied().enumerate();
+        let rates = rates.iter().copied().enumerate();
         scene.line(
             rates.clone().map(|(bucket, rate)| at(bucket, rate)).collect(),
             OTHERS[0],

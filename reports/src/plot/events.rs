@@ -7,7 +7,8 @@ use super::sheet::{BAD, BOTTOM, GOOD, LEFT, LEGEND, RIGHT, SMALL, Timeline};
 use super::{marks, text};
 use crate::account::{Count, ECHOES_OF_A_LOSS};
 use crate::chart;
-use crate::numbers::{counted, decimal, thousands};
+use crate::figures::Figure;
+use crate::numbers::{counted, thousands};
 use crate::record::RunRecord;
 use crate::verdict::titled;
 
@@ -132,7 +133,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
     };
     let mut events = Vec::from_iter(record.recovered_at().map(|at| line(at, "recovered", GOOD)));
     for (measured, miss) in record.misses().take(MISSES) {
-        let label = format!("missed at {} s: {}", decimal(miss.at), measured.what);
+        let label = format!("missed at {}: {}", Figure::Recovery.show(miss.at), measured.what);
         events.push(line(miss.at, &text::cut(&label, SMALL, true, RIGHT - LEFT), BAD));
     }
     events.extend(chart::load_end(record).map(|at| line(at, "load ends", FAULT)));
@@ -155,7 +156,7 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
         .map(|it| (it, BAD))
         .chain(fired("allowed").map(|it| (it, ALLOWED)))
     {
-        if named.contains(&finding.check.as_str()) || finding.ruling == "allowed" && is_marked(&finding.check) {
+        if named.contains(&finding.check.as_str()) || is_marked(&finding.check) {
             continue;
         }
         let at = finding.time_ns as f64 / 1e9;
@@ -226,7 +227,7 @@ impl Event {
 
     fn name(&self, scene: &mut Scene, bottom: f64) {
         let mut label = Text::new(
-            (self.label_left(), bottom - 6.0),
+            (self.label_left(), bottom - if self.dots.is_empty() { 6.0 } else { 7.5 }),
             SMALL,
             self.colour,
             self.label.as_str(),
@@ -241,7 +242,7 @@ impl Event {
         for x in &self.dots {
             scene.marks.push(Mark::Disc {
                 at: (*x, bottom - 1.0),
-                radius: 3.5,
+                radius: 3.0,
                 colour: self.colour,
             });
         }

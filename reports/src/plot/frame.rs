@@ -1,17 +1,18 @@
 //! What all plots of one run share: heading, axes, faults, footer; and where on the sheet a value stands.
 
 use super::events::Events;
-use super::scene::{Anchor, Colour, HEIGHT, Point, Scene, Text};
+use super::scene::{Anchor, Colour, Point, Scene, Text};
 use super::sheet::{BAD, BOTTOM, GOOD, INK, LEFT, LEGEND, LEGEND_END, MARGIN, QUIET, RIGHT, SMALL, Timeline};
 use super::{marks, text, ticks};
+use crate::account::Count;
 use crate::chart;
 use crate::numbers::{counted, decimal, thousands};
+use crate::outcome::{Outcome, Severity};
 use crate::record::RunRecord;
-use crate::verdict::Word;
 
 pub(super) const TOLERATED: Colour = Colour::hex(0xb2_6a00);
-const GRID: Colour = Colour::hex(0xe3_e6ea);
-const AXIS: Colour = Colour::hex(0x9a_a1ab);
+pub(super) const GRID: Colour = Colour::hex(0xe3_e6ea);
+pub(super) const AXIS: Colour = Colour::hex(0x9a_a1ab);
 const AXIS_TEXT: f64 = 13.0;
 
 /// The values' side of a plot.
@@ -52,6 +53,7 @@ impl Frame {
     pub fn paint(scene: &mut Scene, record: &RunRecord, values: &Values<'_>) -> Frame {
         let ticks = match values.least {
             Some(least) => ticks::decades(least, values.max),
+            None if values.unit.ends_with("/s") => ticks::rates(values.max, 6),
             None => ticks::upto(values.max, 6),
         };
         Frame::paint_with_axis(scene, record, values, &ticks, decimal, 0.0)
@@ -165,7 +167,7 @@ impl Frame {
 
     fn time_axis(&self, scene: &mut Scene) {
         self.lower_axis(scene, &ticks::times(self.timeline.seconds()));
-        scene.text(Text::new((LEGEND, BOTTOM + 20.0), AXIS_TEXT, INK, "simulated time").bold());
+        scene.text(Text::new((LEGEND + 12.0, BOTTOM + 20.0), AXIS_TEXT, INK, "simulated time").bold());
     }
 
     /// `0 %`, `90 %`, `99 %`, `99.9 %`
@@ -197,29 +199,39 @@ impl Frame {
 
 /// The sentence that names a run.
 pub fn title(record: &RunRecord) -> String {
-    format!("{} — {}, seed {}", record.scenario, record.verdict, record.seed)
+    format!(
+        "{} — {}, seed {}",
+        Outcome::of_record(record),
+        record.scenario,
+        record.seed
+    )
 }
 
-/// Paints scenario, verdict, seed and lesson beside a bar in the verdict's colour; returns where they end.
+/// Paints the outcome, its cause, the scenario and its lesson beside a bar in the outcome's colour; returns where they end.
 fn heading(scene: &mut Scene, record: &RunRecord) -> f64 {
-    let colour = match record.verdict {
-        Word::Pass => GOOD,
-        Word::Violation | Word::Missed | Word::Error => BAD,
-        Word::Allowed | Word::Found => TOLERATED,
-        Word::Inconclusive => QUIET,
+    let outcome = Outcome::of_record(record);
+    let colour = match outcome.severity {
+        Severity::Clean => GOOD,
+        Severity::Disturbed => TOLERATED,
+        Severity::Harmed | Severity::Failed => BAD,
     };
     let left = MARGIN + 16.0;
     let room = LEGEND_END - left;
     let mut y = 44.0;
-    // A long name gives way: verdict and seed are what a person looks for.
-    let verdict = format!(" — {}, seed {}", record.verdict, record.seed);
-    let name = text::cut_front(&record.scenario, 22.0, true, room - text::width(&verdict, 22.0, true));
-    scene.text(Text::new((left, y), 22.0, INK, name + &verdict).bold());
+    scene.text(Text::new((left, y), 22.0, INK, text::cut(&outcome.to_string(), 22.0, true, room)).bold());
+    let account = &record.details.account;
+    let gravest = Count::ANOMALIES.iter().find_map(|count| account.sentence(*count));
+    let name = text::cut_front(&record.scenario, 15.0, false, room / 2.0);
+    let trial = format!("{name}, seed {}", record.seed);
+    let said = Vec::from_iter([trial].into_iter().chain(gravest)).join(" · ");
+    y += 24.0;
+    scene.text(Text::new((left, y), 15.0, INK, text::cut(&said, 15.0, false, room)));
     for line in text::wrap(&record.teaches, 15.0, 940.0, 4) {
         y += 22.0;
         scene.text(Text::new((left, y), 15.0, QUIET, line));
     }
-    if let Some(signature) = record.title.as_ref().or(record.signature.as_ref()) {
+    let signature = record.title.as_ref().or(record.signature.as_ref());
+    if let Some(signature) = signature.filter(|_| !record.verdict.is_as_expected()) {
         // Wrapping measures regular text, and bold text is wider.
         for line in text::wrap(signature, 15.0, 0.94 * room, 2) {
             y += 22.0;
@@ -233,13 +245,14 @@ fn heading(scene: &mut Scene, record: &RunRecord) -> f64 {
 fn footer(scene: &mut Scene, record: &RunRecord) {
     let totals = record.totals;
     let said = format!(
-        "{} sent · {} acknowledged · {} committed · {} consumed · Trial {} · digest {}",
+        "{} sent · {} acknowledged · {} committed · {} consumed · verdict: {} · Trial {} · digest {}",
         counted(totals.sent, "record"),
         thousands(totals.acked),
         thousands(totals.committed),
         thousands(totals.consumed),
+        record.verdict,
         record.build,
         record.digest,
     );
-    scene.text(Text::new((MARGIN, HEIGHT - 18.0), SMALL, QUIET, said));
+    scene.text(Text::new((MARGIN, scene.height - 18.0), SMALL, QUIET, said));
 }

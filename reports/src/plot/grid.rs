@@ -3,7 +3,6 @@
 use super::scene::{Colour, Mark, Scene, Text, WIDTH};
 use super::sheet::{BAD, GOOD, INK, MARGIN, QUIET, SMALL};
 use super::text;
-use crate::account::Count;
 use crate::run::grid::{Column, Grid, Row};
 
 const TOP: f64 = 132.0;
@@ -35,8 +34,9 @@ pub fn scene(grid: &Grid<'_>) -> Scene {
     scene.text(Text::new((MARGIN, 70.0), 15.0, QUIET, grid.legend()));
     let right = scene.width - MARGIN / 2.0;
     for (index, row) in grid.rows.iter().enumerate() {
-        if colour(row) == GOOD {
-            scene.rect((MARGIN / 2.0, top(index)), (right, top(index + 1)), GOOD.alpha(0.08));
+        if is_kept(row) {
+            scene.rect((MARGIN / 2.0, top(index)), (right, top(index + 1)), GOOD.alpha(0.1));
+            scene.rect((MARGIN / 2.0, top(index)), (MARGIN / 2.0 + 5.0, top(index + 1)), GOOD);
         }
         scene.line(vec![(MARGIN / 2.0, top(index)), (right, top(index))], RULE, 1.0);
     }
@@ -44,8 +44,16 @@ pub fn scene(grid: &Grid<'_>) -> Scene {
     for (key, values) in &labels {
         scene.text(Text::new((x, TOP - 12.0), 13.0, INK, *key).bold());
         for (index, (value, row)) in values.iter().zip(&grid.rows).enumerate() {
-            let value = text::cut(value, 15.0, true, WIDEST_LABEL);
-            scene.text(Text::new((x, top(index) + 28.0), 15.0, colour(row), value).bold());
+            let mut label = Text::new(
+                (x, top(index) + 28.0),
+                15.0,
+                INK,
+                text::cut(value, 15.0, true, WIDEST_LABEL),
+            );
+            if is_kept(row) {
+                label = Text { colour: GOOD, ..label }.bold();
+            }
+            scene.text(label);
         }
         x += label_width(key, values);
     }
@@ -54,7 +62,7 @@ pub fn scene(grid: &Grid<'_>) -> Scene {
         x += panel_width;
     }
     let footer = "Panels start at 0. The dark bar spans the seeds, and the dot is their median. \
-        Green: within bounds. Red: failed, lost records or cannot keep up.";
+        Green rows kept all bounds. Red: records that are gone, or a missed bound.";
     scene.text(Text::new((MARGIN, bottom + 30.0), SMALL, QUIET, footer));
     scene
 }
@@ -74,8 +82,12 @@ fn panel(scene: &mut Scene, column: &Column, rows: &[Row<'_>], left: f64, width:
     for (index, (entry, row)) in column.entries.iter().zip(rows).enumerate() {
         let Some(entry) = entry else { continue };
         let y = top(index) + 32.0;
-        let colour = colour(row);
-        scene.text(Text::new((left + 6.0, y - 13.0), 13.0, INK, entry.text.as_str()));
+        let (colour, ink) = match (entry.is_harm, is_kept(row)) {
+            (true, _) => (BAD, BAD),
+            (false, true) => (GOOD, INK),
+            (false, false) => (QUIET, INK),
+        };
+        scene.text(Text::new((left + 6.0, y - 13.0), 13.0, ink, entry.text.as_str()));
         scene.rect((left, y - 3.0), (x(entry.min), y + 3.0), colour.alpha(0.18));
         scene.rect(
             (x(entry.min) - 1.0, y - 3.0),
@@ -103,13 +115,6 @@ fn top(row: usize) -> f64 {
     TOP + ROW * row as f64
 }
 
-fn colour(row: &Row<'_>) -> Colour {
-    let account = row.account();
-    if !row.holds() || account.sum(Count::Lost).records > 0 || account.overload().is_some() {
-        BAD
-    } else if row.has_bounds() {
-        GOOD
-    } else {
-        QUIET
-    }
+fn is_kept(row: &Row<'_>) -> bool {
+    row.has_bounds() && row.holds()
 }

@@ -8,8 +8,8 @@ use super::scene::{Colour, Point, Scene, Text};
 use super::sheet::{BOTTOM, INK, LEGEND, QUIET, SMALL};
 use super::throughput::{CUT, label_peak, mean_while_active};
 use super::{rebalances, share, text};
-use crate::chart;
-use crate::numbers::{counted, decimal, rate, thousands};
+use crate::chart::{self, steady};
+use crate::numbers::{counted, rate, thousands, time};
 use crate::record::{GroupSeries, OwnerBand, RunRecord};
 
 const PROCESSED: (Colour, f64) = (Colour::hex(0x1b_6ca8), 2.4);
@@ -26,7 +26,7 @@ const OWNERS: [Colour; 12] = [
     Colour::hex(0x88_5533),
     Colour::hex(0xbb_cc33),
     Colour::hex(0x99_99dd),
-    Colour::hex(0xcc_3311),
+    Colour::hex(0x33_2288),
     Colour::hex(0x00_8080),
     Colour::hex(0xff_aabb),
 ];
@@ -162,6 +162,8 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
             DEAD,
         ),
     ];
+    let series =
+        series.map(|(name, rates, total, style)| (name, steady::rates(&rates, record.bucket_seconds), total, style));
     let peak = |rates: &[f64]| rates.iter().copied().fold(0.0, f64::max);
     let drawn = series.iter().map(|(_, rates, ..)| &rates[..]);
     let max = chart::rate_axis_of(record, drawn.clone());
@@ -183,8 +185,10 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
     let times = rebalances::of(record);
     rebalances::mark(&mut scene, &frame, &times);
     let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
-    let range = record.operations.processed_range.iter().enumerate();
+    let range = steady::range(&record.operations.processed_range, &series[0].1, 1.0);
     let pairs = range
+        .iter()
+        .enumerate()
         .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
     super::marks::range(&mut scene, pairs, PROCESSED.0.alpha(0.3));
     let mut y = frame.legend_top();
@@ -222,7 +226,7 @@ fn remarks(record: &RunRecord) -> Vec<String> {
     }
     let from = record.groups.iter().map(|group| group.owners_from).fold(0.0, f64::max);
     if from > 0.0 {
-        remarks.push(format!("changes within {} s not shown", decimal(from)));
+        remarks.push(format!("changes within {} not shown", time(from * 1e3)));
     }
     remarks
 }

@@ -5,25 +5,25 @@ use std::cmp::Reverse;
 use super::frame::{Frame, Values, title};
 use super::scene::{Anchor, Colour, Mark, Scene, Text};
 use super::sheet::{BAD, BOTTOM, INK, LEFT, LEGEND, LEGEND_END, QUIET, RIGHT};
-use super::{marks, miss, rebalances, text};
+use super::{close_ups, marks, miss, rebalances, text};
 use crate::chart;
 use crate::numbers::thousands;
 use crate::record::{LagSeries, Measured, Miss, RunRecord};
 
-/// The partition that needs attention.
-pub(super) const HOT: Colour = Colour::hex(0xcc_3311);
-const HOT_WIDTH: f64 = 3.5;
+/// The partition that needs attention. It is not red, since lag harms no record.
+pub(super) const HOT: Colour = Colour::hex(0xe0_7b14);
+const HOT_WIDTH: f64 = 2.8;
 const WIDTH: f64 = 1.6;
 /// Mostly Paul Tol's muted colours, which the colour-blind can distinguish, and greys.
 pub(super) const OTHERS: [Colour; 12] = [
     Colour::hex(0x33_2288),
     Colour::hex(0x44_aa99),
-    Colour::hex(0xd0_a840),
+    Colour::hex(0x99_9933),
     Colour::hex(0x88_2255),
     Colour::hex(0x66_b2e0),
     Colour::hex(0x11_7733),
     Colour::hex(0xaa_4499),
-    Colour::hex(0x99_9933),
+    Colour::hex(0x44_77aa),
     Colour::hex(0xd5_7f8c),
     Colour::hex(0x44_4b57),
     Colour::hex(0x82_8a96),
@@ -36,9 +36,9 @@ const LINES: usize = OTHERS.len();
 const LINES_BESIDE_BAND: usize = 8;
 const LEGEND_TEXT: f64 = 13.0;
 
-/// The colour of a total that is drawn with its partitions.
-const TOTAL: Colour = Colour::hex(0x11_1827);
-const TOTAL_WIDTH: f64 = 2.6;
+/// A total is wider than its partitions, so that it stays in sight below one that has all of the lag.
+const TOTAL: Colour = Colour::hex(0xa3_abb8);
+const TOTAL_WIDTH: f64 = 6.5;
 /// What a total has in place of a partition's name.
 const ALL_PARTITIONS: &str = "total";
 
@@ -131,7 +131,7 @@ pub(super) fn scene_of(
         empty,
         ..Values::default()
     };
-    let mut scene = Scene::titled(format!("{}: {}", words.title, title(record)));
+    let mut scene = close_ups::sheet(format!("{}: {}", words.title, title(record)), record);
     let frame = Frame::paint(&mut scene, record, &values);
     rebalances::mark(&mut scene, &frame, rebalances);
     for (_, miss) in &totals.misses {
@@ -152,7 +152,7 @@ pub(super) fn scene_of(
             {
                 let lowest = range.lowest.iter().enumerate().map(at_end);
                 let highest = range.highest.iter().enumerate().map(at_end);
-                marks::range(&mut scene, lowest.zip(highest), colour.alpha(0.12));
+                marks::range(&mut scene, lowest.zip(highest), colour.alpha(0.2));
             }
             let points = series.records.iter().enumerate().map(at_end);
             scene.line(
@@ -167,6 +167,17 @@ pub(super) fn scene_of(
     }
     let below = legend(&mut scene, &frame, record, &ranked, totals);
     rebalances::explain(&mut scene, below, rebalances);
+    close_ups::paint(
+        &mut scene,
+        record,
+        "total lag of the group that is furthest behind, in records",
+        |close_up| {
+            let values = Vec::from_iter(close_up.lag.iter().map(|records| *records as f64));
+            let peak = values.iter().copied().fold(2.0, f64::max);
+            let style = (INK, 2.0);
+            (vec![close_ups::Line { values, style }], peak)
+        },
+    );
     scene
 }
 
@@ -289,7 +300,7 @@ fn point_out(scene: &mut Scene, frame: &Frame, record: &RunRecord, hot: &Line<'_
         colour: HOT,
     });
     scene.text(
-        Text::new((middle, baseline), 14.0, HOT, said)
+        Text::new((middle, baseline), 14.0, INK, said)
             .bold()
             .anchored(Anchor::Middle),
     );

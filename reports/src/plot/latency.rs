@@ -2,6 +2,7 @@
 
 use super::frame::{Frame, Values, title};
 use super::lag::OTHERS;
+use super::marks::layered_width;
 use super::scene::{Colour, Mark, Point, Scene, Text};
 use super::sheet::{INK, LEGEND, QUIET, SMALL};
 use super::ticks;
@@ -32,21 +33,22 @@ pub fn scene(record: &RunRecord) -> Scene {
         record.latencies.iter().flat_map(of_span).flatten()
     };
     let (least, max) = ends(values());
-    let subtitle = format!("per {} s interval", record.bucket_seconds);
+    let subtitle = format!("per {} interval", time(record.bucket_seconds * 1e3));
     let values = Values {
         title: "Latency",
         subtitle: &subtitle,
-        unit: "ms",
+        unit: "latency",
         max,
         least: Some(least),
         ..Values::default()
     };
     let mut scene = Scene::titled(format!("Latency: {}", title(record)));
-    let frame = Frame::paint(&mut scene, record, &values);
+    let frame = paint_frame(&mut scene, record, &values);
     let mut y = frame.legend_top();
-    for latency in &record.latencies {
+    for (index, latency) in record.latencies.iter().enumerate() {
         let colour = colour(latency.span);
-        for (values, width) in [(&latency.p99, P99), (&latency.p50, P50)] {
+        let thick = P99 + layered_width(index, record.latencies.len()) - 2.0;
+        for (values, width) in [(&latency.p99, thick), (&latency.p50, P50)] {
             line(&mut scene, &frame, record.bucket_seconds, values, colour, width);
         }
         scene.line(vec![(LEGEND, y - 7.0), (LEGEND + 26.0, y - 7.0)], colour, P99);
@@ -66,6 +68,15 @@ pub fn scene(record: &RunRecord) -> Scene {
     }
     scene.text(Text::new((LEGEND, y), SMALL, QUIET, "thick p99, thin p50"));
     scene
+}
+
+/// A frame whose axis has round times in their own units.
+fn paint_frame(scene: &mut Scene, record: &RunRecord, values: &Values<'_>) -> Frame {
+    let least = values.least.unwrap_or(1.0);
+    let mut ticks = ticks::decades(least, 1.0);
+    ticks.retain(|tick| *tick < 1.0 && least < 1.0);
+    ticks.extend(ticks::durations(least, values.max));
+    Frame::paint_with_axis(scene, record, values, &ticks, time, 0.0)
 }
 
 /// The least and the greatest value of an axis: a thousandth of a millisecond at least, since it has no zero.
@@ -125,14 +136,14 @@ pub fn distribution_scene(record: &RunRecord) -> Scene {
     let values = Values {
         title: "Latency",
         subtitle: "by percentile",
-        unit: "ms",
+        unit: "latency",
         max,
         least: Some(least),
         nines: Some(nines),
         ..Values::default()
     };
     let mut scene = Scene::titled(format!("Latency distribution: {}", title(record)));
-    let frame = Frame::paint(&mut scene, record, &values);
+    let frame = paint_frame(&mut scene, record, &values);
     let mut y = frame.legend_top();
     for ((name, part), colour) in parts.iter().zip(OTHERS) {
         let shares = (0..=nines * STEPS).map(|step| ticks::share(f64::from(step) / f64::from(STEPS)));

@@ -59,6 +59,13 @@ pub fn range(scene: &mut Scene, pairs: impl Iterator<Item = (Point, Point)>, col
     }
 }
 
+/// The width of one of several lines that may coincide. Each is narrower than the one that it is painted over.
+pub fn layered_width(index: usize, count: usize) -> f64 {
+    const LAYERS: usize = 3;
+    let above = if count > LAYERS { 0 } else { count - 1 - index };
+    1.6 + 2.8 * above as f64
+}
+
 /// The colour of marked records.
 pub fn colour_of(kind: Count) -> Colour {
     if chart::is_loss(kind) { BAD } else { DISTURBED }

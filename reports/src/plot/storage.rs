@@ -55,7 +55,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         });
     }
     let mut floor = 0.0;
-    for ((peak, disk), colour) in disks.iter().zip(OTHERS) {
+    for (index, ((peak, disk), colour)) in disks.iter().zip(OTHERS).enumerate() {
         for time in &disk.deletions {
             let (x, bottom) = frame.at(*time, 0.0);
             scene.line(vec![(x, bottom - floor), (x, bottom - floor - MARK)], colour, 1.0);
@@ -68,7 +68,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         scene.line(
             std::iter::once(frame.at(0.0, 0.0)).chain(points).collect(),
             colour,
-            WIDTH,
+            super::marks::layered_width(index, disks.len()),
         );
         y += 21.0;
         scene.line(vec![(LEGEND, y - 4.5), (LEGEND + 22.0, y - 4.5)], colour, 2.5);

@@ -684,7 +684,7 @@ fn what_the_plots_say() {
 fn values_become_points_and_points_become_pixels() {
     let record = hot();
     let scene = lag::scene(&record);
-    let is_hot_line = |mark: &&Mark| matches!(mark, Mark::Line { width: 3.5, .. });
+    let is_hot_line = |mark: &&Mark| matches!(mark, Mark::Line { width: 2.8, .. });
     let hot_lines: Vec<_> = scene.marks.iter().filter(is_hot_line).collect();
     // One in the plot, one in the legend.
     let [Mark::Line { points, colour, .. }, Mark::Line { .. }] = hot_lines[..] else {
@@ -1046,15 +1046,15 @@ fn a_missed_bound_is_drawn_with_the_total_and_the_moment() {
 
 #[test]
 fn a_peak_beyond_the_axis_has_its_value_beside_it() {
-    for (peak, is_cut) in [(80.0, false), (900.0, true)] {
+    for (peak, is_cut) in [(850.0, false), (9_000.0, true)] {
         let record = run(
             1,
-            |at| [if (20.0..20.5).contains(&at) { peak } else { 30.0 }; 3],
+            |at| [if (20.0..20.5).contains(&at) { peak } else { 300.0 }; 3],
             |_, _| 0,
         );
         let scene = throughput::scene(&record);
         let has = |wanted: &str| scene.texts().any(|text| text.text == wanted);
-        assert_eq!((has("up to 900/s"), has("80")), (is_cut, !is_cut));
+        assert_eq!((has("up to 9,000/s"), has("1,000")), (is_cut, !is_cut));
     }
 }
 
@@ -1102,6 +1102,36 @@ fn a_table_has_the_same_scale_for_figures_of_one_unit() {
     assert_eq!(shares, [100.0, 100.0, 50.0, 25.0, 100.0, 50.0]);
     let svg = svg::draw(&scene).expect("draws");
     assert!(svg.contains("height=\"244\"") && svg.contains("40 s") && svg.contains("50 %"));
+}
+
+#[test]
+fn each_close_up_has_a_panel_that_names_its_fault() {
+    for count in [1, 3, 9] {
+        let mut record = calm();
+        let mut figures = crate::figures::Figures::default();
+        for number in 0..count {
+            let at = 6_000.0 * f64::from(number + 1);
+            record.operations.close_ups.push(crate::record::CloseUp {
+                from: at - 15.0,
+                bucket_seconds: 1.0,
+                produced: vec![20.0; 90],
+                useful_throughput: [&[20.0; 15][..], &[0.0; 10], &[220.0], &[20.0; 64]].concat(),
+                lag: Vec::from_iter(0..90),
+            });
+            let fault = format!("kill broker {number} (leader of a-topic-with-a-rather-long-name/{number})");
+            figures
+                .recoveries
+                .push(crate::figures::Recovery::new(&fault, at, 11.0, true));
+        }
+        record.details.figures = figures.into();
+        for scene in [throughput::scene(&record), lag::scene(&record)] {
+            let scene = scene.fitted();
+            apart("close-ups", &scene);
+            let named = scene.texts().filter(|text| text.text.starts_with("kill broker"));
+            assert_eq!(named.count(), count as usize);
+            assert!(says(&scene, "1 h 40 min"));
+        }
+    }
 }
 
 /// Every text stands on the sheet, and no two texts stand on each other.

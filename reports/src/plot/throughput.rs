@@ -1,24 +1,26 @@
 //! Records a second: produced, committed, consumed and processed, and offered if that was more.
 
+use super::close_ups;
 use super::frame::{Frame, Values, title};
 use super::marks;
 use super::scene::{Colour, Scene, Text};
 use super::sheet::{INK, LEGEND, QUIET, RIGHT, SMALL};
-use crate::chart;
+use crate::chart::{self, steady};
 use crate::figures::Figure;
-use crate::numbers::rate;
-use crate::record::{RunRecord, Throughput};
+use crate::numbers::{rate, time};
+use crate::record::{CloseUp, RunRecord, Throughput};
 
 /// While all goes well the lines are one: each is narrower and darker than the one below it, so that all stay
 /// in sight, in every kind of colour blindness and in print.
-const PRODUCED: (Colour, f64) = (Colour::hex(0x8e_c9e8), 6.5);
-const COMMITTED: (Colour, f64) = (Colour::hex(0xe0_7b14), 3.5);
-const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.4);
-const PROCESSED: (Colour, f64) = (Colour::hex(0x00_9e73), 1.4);
+const PRODUCED: (Colour, f64) = (Colour::hex(0xa9_d6ee), 9.0);
+const COMMITTED: (Colour, f64) = (Colour::hex(0xf0_9a3c), 4.6);
+const CONSUMED: (Colour, f64) = (Colour::hex(0x1b_2a49), 1.6);
+/// The unusual seconds within long buckets.
+const RANGE: Colour = Colour::hex(0x00_9e73).alpha(0.3);
 const OFFERED: (Colour, f64) = (Colour::hex(0xa0_3c9b), 2.0);
 const FAILED: (Colour, f64) = (Colour::hex(0xb0_0020), 1.4);
 /// Beside failures, useful work is the line to follow.
-const PROCESSED_BESIDE_FAILED: (Colour, f64) = (PROCESSED.0, 3.0);
+const PROCESSED_BESIDE_FAILED: (Colour, f64) = (CONSUMED.0, 2.2);
 
 /// A line with its entry in the legend.
 struct Line<'a> {
@@ -44,20 +46,40 @@ pub fn scene(record: &RunRecord) -> Scene {
             style: OFFERED,
         });
     }
-    let range = &record.operations.useful_range;
+    let useful = series.iter().rposition(|line| {
+        let mut pairs = line.rates.iter().zip(record.useful_throughput());
+        pairs.all(|(rate, useful)| (rate - useful).abs() < 0.01)
+    });
+    let smoothed = Vec::from_iter(
+        series
+            .iter()
+            .map(|line| steady::rates(line.rates, record.bucket_seconds)),
+    );
+    for (line, rates) in series.iter_mut().zip(&smoothed) {
+        line.rates = rates;
+    }
+    let steady_work = steady::rates(record.useful_throughput(), record.bucket_seconds);
+    let range = steady::range(&record.operations.useful_range, &steady_work, 1.0);
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let drawn = series.iter().map(|line| line.rates).chain([&highest[..]]);
     let max = chart::rate_axis_of(record, drawn.clone());
-    let subtitle = format!("per {} s interval", record.bucket_seconds);
+    let buckets = steady::interval(&record.throughput.produced, record.bucket_seconds) / 2 * 2 + 1;
+    let interval = time(buckets as f64 * record.bucket_seconds * 1e3);
+    let subtitle = if buckets > 1 {
+        format!("means of {interval}, split at jumps")
+    } else {
+        format!("per {interval} interval")
+    };
     let values = Values {
         title: "Throughput",
         subtitle: &subtitle,
         unit: "records/s",
-        max,
+        // The marks of lost records stand just above the axis.
+        max: max * 1.04,
         empty: (max == 0.0).then_some("no record was produced, committed or consumed"),
         ..Values::default()
     };
-    let mut scene = Scene::titled(format!("Throughput: {}", title(record)));
+    let mut scene = close_ups::sheet(format!("Throughput: {}", title(record)), record);
     let frame = Frame::paint(&mut scene, record, &values);
     // A rate is the mean of its bucket: it stands in the bucket's middle.
     let middle = |bucket: usize| (bucket as f64 + 0.5) * record.bucket_seconds;
@@ -65,7 +87,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         .iter()
         .enumerate()
         .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
-    marks::range(&mut scene, pairs, PROCESSED.0.alpha(0.3));
+    marks::range(&mut scene, pairs, RANGE);
     let mut y = frame.legend_top();
     let headline = record
         .details
@@ -73,7 +95,6 @@ pub fn scene(record: &RunRecord) -> Scene {
         .trials()
         .first()
         .and_then(|trial| trial.useful_throughput);
-    let useful = series.iter().rposition(|line| line.rates == record.useful_throughput());
     for (
         index,
         &Line {
@@ -110,14 +131,34 @@ pub fn scene(record: &RunRecord) -> Scene {
     if max > 0.0 {
         scene.text(Text::new((LEGEND, y), SMALL, QUIET, "means from first to last record"));
     }
-    if !range.is_empty() {
+    if range.iter().any(|(lowest, highest)| lowest < highest) {
         y += 16.0;
-        scene.text(Text::new((LEGEND, y), SMALL, QUIET, "green band: range in an interval"));
+        scene.text(Text::new((LEGEND, y), SMALL, QUIET, "green band: unusual seconds"));
     }
     if label_peak(&mut scene, &frame, record, drawn) {
         scene.text(Text::new((LEGEND, y + 16.0), SMALL, QUIET, CUT));
     }
+    close_ups::paint(
+        &mut scene,
+        record,
+        "records/s produced (light blue) and processed (dark)",
+        close_up_lines,
+    );
     scene
+}
+
+fn close_up_lines(close_up: &CloseUp) -> (Vec<close_ups::Line>, f64) {
+    let line = |rates: &[f64], style| close_ups::Line {
+        values: steady::rates(rates, close_up.bucket_seconds),
+        style,
+    };
+    let lines = vec![
+        line(&close_up.produced, (PRODUCED.0, 5.0)),
+        line(&close_up.useful_throughput, (CONSUMED.0, 1.6)),
+    ];
+    let peak = lines.iter().flat_map(|line| &line.values).copied().fold(0.0, f64::max);
+    let normal = lines[0].values.iter().copied().fold(0.0, f64::max);
+    (lines, chart::rate_axis(peak, normal))
 }
 
 fn lines<'a>(record: &'a RunRecord, failed: &'a [f64]) -> Vec<Line<'a>> {
@@ -147,15 +188,18 @@ fn lines<'a>(record: &'a RunRecord, failed: &'a [f64]) -> Vec<Line<'a>> {
             ),
         ];
     }
-    let mut lines = vec![
+    // Polls return batches, and return records again. Where they differ from the work, the work is what matters.
+    let is_alike = |(done, polled): (&f64, &f64)| (done - polled).abs() < 0.01;
+    let last = if record.totals.consumed == 0 || useful.iter().zip(consumed).all(is_alike) {
+        line("consumed", "returned by poll", consumed, CONSUMED)
+    } else {
+        line("processed", "without repeats and retries", useful, CONSUMED)
+    };
+    vec![
         line("produced", "sent, even if not yet acked", produced, PRODUCED),
         line("committed", "below the high watermark", committed, COMMITTED),
-        line("consumed", "returned by poll", consumed, CONSUMED),
-    ];
-    if !useful.is_empty() && record.totals.consumed > 0 && useful != consumed {
-        lines.push(line("processed", "without repeats and retries", useful, PROCESSED));
-    }
-    lines
+        last,
+    ]
 }
 
 /// The records a second that workers handed to a retry topic, or gave up on.

@@ -45,18 +45,39 @@ pub fn nines(share: f64) -> f64 {
     -log10(1.0 - share)
 }
 
+/// Like [`upto`], with fractions if the rates are low.
+pub fn rates(max: f64, count: usize) -> Vec<f64> {
+    if !(0.001..count as f64 / 2.0).contains(&max) {
+        return upto(max, count);
+    }
+    Vec::from_iter(upto(max * 1e3, count).into_iter().map(|tick| tick / 1e3))
+}
+
 /// Evenly spaced seconds within a run, each with its label, about a dozen at most: in seconds, and of long runs in minutes,
 /// hours or days.
 pub fn times(seconds: f64) -> Vec<(f64, String)> {
-    for (unit, name, from) in [(86_400.0, "d", 4.0), (3_600.0, "h", 4.0), (60.0, "min", 20.0)] {
+    few_times(seconds, 12)
+}
+
+/// The same in at most `count` steps.
+pub fn few_times(seconds: f64, count: usize) -> Vec<(f64, String)> {
+    let count = count as f64;
+    for (unit, name, from) in [(86_400.0, "d", 4.0), (3_600.0, "h", 4.0), (60.0, "min", 6.0)] {
         if seconds >= from * unit {
-            let step = step(seconds / unit / 12.0, 1.0, &[1.0, 2.0, 5.0]);
+            let least = seconds / unit / count;
+            // Clocks count in sixties and in twelves.
+            let round = [1.0, 2.0, 5.0, 10.0, 15.0, 30.0, 60.0]
+                .into_iter()
+                .filter(|_| name == "min");
+            let mut round = round.chain([1.0, 2.0, 3.0, 6.0, 12.0].into_iter().filter(|_| name == "h"));
+            let step = round.find(|step| *step >= least * 0.99);
+            let step = step.unwrap_or_else(|| self::step(least, 1.0, &[1.0, 2.0, 5.0]));
             let steps = (seconds / unit / step + 1e-9).floor() as usize;
             let ticks = (0..=steps).map(|tick| tick as f64 * step);
             return ticks.map(|tick| (tick * unit, format!("{tick} {name}"))).collect();
         }
     }
-    let step = step(seconds / 12.0, 0.001, &[1.0, 2.0, 5.0]);
+    let step = step(seconds / count, 0.001, &[1.0, 2.0, 5.0]);
     let steps = (seconds / step + 1e-9).floor() as usize;
     let decimals = [1.0, 0.1, 0.01].iter().position(|unit| step >= *unit).unwrap_or(3);
     let label = |time: f64| match decimals {

@@ -59,6 +59,9 @@ pub struct Operations {
     /// The delays of records, by group and topic. These series have their own buckets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub delays: Vec<super::DelaySeries>,
+    /// The periods around the faults of a long trial, in their order. These series have their own buckets too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub close_ups: Vec<super::CloseUp>,
 }
 
 /// The lag of a group or of plain consumers, summed over their partitions.

@@ -24,6 +24,7 @@ use crate::scenario::measures::{Measure, Quantity};
 
 mod bands;
 mod buckets;
+mod close_ups;
 mod conditions;
 mod deliveries;
 mod events;

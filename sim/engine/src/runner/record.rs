@@ -24,6 +24,9 @@ pub(super) fn record_of(
     series.operations.misses = series.misses(scenario, &outcome.measures, report.sim_time);
     series.operations.delays = series.delay_series();
     series.operations.other_faults = other_faults(outcome, report, &series.faults);
+    if let Some(figures) = outcome.details.figures.trials().first() {
+        series.operations.close_ups = series.close_ups(&figures.recoveries);
+    }
     if !load.unsent.is_empty() {
         series.operations.offered = offered_rates(scenario, load, &series);
     }

@@ -1,0 +1,146 @@
+//! Takes the noise of counting out of a series of rates, and keeps its edges.
+//!
+//! At 20 records/s, a bucket of half a second holds 10 ± 3 records, so a steady load looks like chaos. A plain moving
+//! average would smear the edges of an outage. The series is therefore split where its level changes by more than
+//! chance allows, and averaged within each part.
+
+/// An average covers about this many records, so that chance moves it by about 3 %.
+const RECORDS: f64 = 1_000.0;
+/// What one more split costs, in variances. Noise alone rarely gains this much in 400 buckets.
+const SPLIT_COST: f64 = 25.0;
+/// A second is unusual if it is this many standard deviations from the mean. A day has a few beyond four.
+const UNUSUAL: f64 = 5.0;
+
+/// The number of buckets over which these rates are averaged.
+#[must_use]
+pub fn interval(rates: &[f64], bucket_seconds: f64) -> usize {
+    let per_bucket = super::usual_rate(rates).unwrap_or(0.0) * bucket_seconds;
+    let longest = (rates.len() / 5).max(1);
+    ((RECORDS / per_bucket).round() as usize).clamp(1, longest)
+}
+
+/// The rates to draw, one for each bucket.
+#[must_use]
+pub fn rates(rates: &[f64], bucket_seconds: f64) -> Vec<f64> {
+    let reach = interval(rates, bucket_seconds) / 2;
+    if reach == 0 {
+        return rates.to_vec();
+    }
+    let mut steady = Vec::with_capacity(rates.len());
+    for end in ends_of_levels(rates, bucket_seconds) {
+        let part = &rates[steady.len()..end];
+        for index in 0..part.len() {
+            // The window keeps its width at the ends of a part, which would otherwise be the noisiest.
+            let first = index
+                .saturating_sub(reach)
+                .min(part.len().saturating_sub(2 * reach + 1));
+            let window = &part[first..part.len().min(first + 2 * reach + 1)];
+            steady.push(window.iter().sum::<f64>() / window.len() as f64);
+        }
+    }
+    steady
+}
+
+/// Keeps the lowest and the highest rate of a bucket only if chance does not explain it, and else puts the drawn rate
+/// in its place. They were measured over `seconds`.
+#[must_use]
+pub fn range(range: &[(f64, f64)], drawn: &[f64], seconds: f64) -> Vec<(f64, f64)> {
+    let unusual = |extreme: f64, mean: f64| {
+        let distance = deviations(extreme * seconds) - deviations(mean * seconds);
+        if distance.abs() > UNUSUAL { extreme } else { mean }
+    };
+    let pairs = range.iter().zip(drawn);
+    Vec::from_iter(pairs.map(|((lowest, highest), mean)| (unusual(*lowest, *mean), unusual(*highest, *mean))))
+}
+
+/// Anscombe's transform, after which a count of random arrivals has a standard deviation of 1 at any rate.
+fn deviations(count: f64) -> f64 {
+    2.0 * (count + 0.375).sqrt()
+}
+
+/// The end of each part in the split that has the least squared error, plus a cost for each part.
+fn ends_of_levels(rates: &[f64], bucket_seconds: f64) -> Vec<usize> {
+    let values = Vec::from_iter(rates.iter().map(|rate| deviations(rate * bucket_seconds)));
+    // Batches make counts vary more than single arrivals do. The median step is about one standard deviation.
+    let mut steps = Vec::from_iter(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()));
+    steps.retain(|step| *step > 0.0);
+    steps.sort_by(f64::total_cmp);
+    // Where most buckets are empty, the transform leaves less than one standard deviation.
+    let mean_count = rates.iter().sum::<f64>() * bucket_seconds / rates.len().max(1) as f64;
+    let least = (1.3 * mean_count).clamp(0.05, 1.0).sqrt();
+    let noise = if steps.len() * 2 > values.len() {
+        steps[steps.len() / 2].max(least)
+    } else {
+        least
+    };
+    let mut sums = vec![0.0];
+    for value in &values {
+        sums.push(sums[sums.len() - 1] + value / noise);
+    }
+    // For each number of buckets: the cost of their best split, and where its last part begins.
+    let mut best = vec![(0.0, 0)];
+    for end in 1..=values.len() {
+        let mut least = (f64::MAX, 0);
+        for start in 0..end {
+            // The sum of squares is the same for every split, and is left out.
+            let sum = sums[end] - sums[start];
+            let cost = best[start].0 - sum * sum / (end - start) as f64 + SPLIT_COST;
+            if cost < least.0 {
+                least = (cost, start);
+            }
+        }
+        best.push(least);
+    }
+    let ends = core::iter::successors(Some(values.len()), |end| Some(best[*end].1).filter(|start| *start > 0));
+    let mut ends = Vec::from_iter(ends);
+    ends.reverse();
+    ends
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Random arrivals in buckets of half a second.
+    fn arrivals(seed: u64, rate: impl Fn(usize) -> f64) -> Vec<f64> {
+        let mut state = seed;
+        let mut random = || {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            (state >> 40) as f64 / f64::from(1 << 24)
+        };
+        let mut count = |mean: f64| (0..2_000).filter(|_| random() < mean / 2_000.0).count();
+        Vec::from_iter((0..240).map(|bucket| count(rate(bucket) / 2.0) as f64 * 2.0))
+    }
+
+    #[test]
+    fn a_steady_load_draws_a_steady_line_and_an_outage_keeps_its_edges() {
+        for seed in 0..20 {
+            for rate in [20.0, 100.0, 400.0] {
+                let outage = 100..112;
+                let noisy = arrivals(seed, |bucket| if outage.contains(&bucket) { 0.0 } else { rate });
+                for (bucket, drawn) in rates(&noisy, 0.5).into_iter().enumerate() {
+                    if outage.contains(&bucket) {
+                        assert!(drawn < 0.05 * rate, "seed {seed}, {rate}/s: {drawn} in bucket {bucket}");
+                    } else if !(99..113).contains(&bucket) {
+                        assert!(
+                            (drawn / rate - 1.0).abs() < 0.2,
+                            "seed {seed}, {rate}/s: {drawn} in bucket {bucket}"
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_catch_up_keeps_its_height() {
+        let noisy = arrivals(1, |bucket| if bucket == 100 { 600.0 } else { 20.0 });
+        assert_eq!(rates(&noisy, 0.5)[100], noisy[100]);
+    }
+
+    #[test]
+    fn a_range_keeps_an_outage_but_not_noise() {
+        let extremes = [(75.0, 130.0), (0.0, 400.0)];
+        assert_eq!(range(&extremes, &[100.0, 100.0], 1.0), [(100.0, 100.0), (0.0, 400.0)]);
+    }
+}

@@ -1,0 +1,27 @@
+//! Throughput and lag around the faults of a long trial, whose own buckets are too long to show them.
+
+use serde::{Deserialize, Serialize};
+
+/// A short period of a trial. Its series have the same length, unless they are empty.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CloseUp {
+    /// When its first bucket begins, in seconds.
+    pub from: f64,
+    /// The width of a bucket in seconds.
+    pub bucket_seconds: f64,
+    /// Records per second that were handed to producers.
+    pub produced: Vec<f64>,
+    /// Records per second of [useful work](crate::figures::Figures::useful_throughput).
+    pub useful_throughput: Vec<f64>,
+    /// The highest lag of any group in each bucket; empty if nobody consumed.
+    pub lag: Vec<u64>,
+}
+
+impl CloseUp {
+    /// When its last bucket ends, in seconds.
+    #[must_use]
+    pub fn until(&self) -> f64 {
+        self.from + self.bucket_seconds * self.produced.len() as f64
+    }
+}
