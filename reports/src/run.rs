@@ -11,6 +11,7 @@ use crate::account::Account;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::findings::{Identified, Ranking};
+use crate::outcome::Outcome;
 use crate::requirements::{Kind, Listing, Requirement, Requirements};
 use crate::summary::SummaryRow;
 use crate::table::Table;
@@ -307,7 +308,7 @@ impl RunSummary {
                 let _ = writeln!(text, "{}\n", escape::markdown(&note));
             }
         }
-        text.push_str("| scenario | verdict | trials | records | sim time | |\n|---|---|---:|---:|---:|---|\n");
+        text.push_str("| scenario | outcome | trials | records | sim time | |\n|---|---|---:|---:|---:|---|\n");
         for ScenarioSummary { row, .. } in &self.scenarios {
             let (mark, unmark) = if row.verdict.is_as_expected() {
                 ("", "")
@@ -325,7 +326,7 @@ impl RunSummary {
                 text,
                 "| {} | {mark}{}{unmark} | {} | {} | {:.0} s | {} |",
                 escape::markdown(&row.scenario),
-                row.verdict,
+                escape::markdown(&Outcome::of_row(row).to_string()),
                 row.trials,
                 numbers::short(row.records),
                 row.sim_seconds,

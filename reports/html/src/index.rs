@@ -10,6 +10,7 @@ use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{file_name, relative_path, xml};
 use reports::findings::Ranking;
 use reports::numbers::{self, counted, thousands};
+use reports::outcome::{Outcome, Severity};
 use reports::run::{FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
 use reports::table::Table;
@@ -119,6 +120,17 @@ fn table(head: &str, rows: &str) -> String {
 
 fn badge(word: Word) -> String {
     format!("<span class=\"badge {word}\">{word}</span>")
+}
+
+/// The verdict's word is the tooltip.
+fn outcome_badge(outcome: &Outcome, word: Word) -> String {
+    let colour = match outcome.severity {
+        Severity::Clean => Word::Pass,
+        Severity::Failed => word,
+        _ => Word::Allowed,
+    };
+    let text = xml(&outcome.records);
+    format!("<span class=\"badge {colour}\" title=\"verdict: {word}\">{text}</span>")
 }
 
 fn note(text: &str) -> String {
@@ -246,7 +258,7 @@ fn card(folder: &Path, ScenarioSummary { row, failures, .. }: &ScenarioSummary) 
         "<div class=\"card\"><p><strong>{}</strong> {} {}<span class=\"teaches\">{}</span></p>{}</div>\n",
         xml(&row.scenario),
         link(folder, &row.scenario, &seed.to_string(), &label).unwrap_or(label),
-        badge(record.verdict),
+        outcome_badge(&Outcome::of_record(&record), record.verdict),
         xml(&row.teaches),
         thumbnail::charts(&record),
     ))
@@ -261,7 +273,7 @@ fn verdicts(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Erro
         Ok(format!(
             "<tr><td>{}</td><td><strong>{}</strong>{}{}</td><td class=\"number\">{}</td><td class=\"number\">{}</td>\
              <td>{}</td></tr>\n",
-            badge(row.verdict),
+            outcome_badge(&Outcome::of_row(row), row.verdict),
             xml(&row.scenario),
             teaches.unwrap_or_default(),
             details(row).iter().map(|line| note(line)).collect::<String>(),
@@ -270,7 +282,7 @@ fn verdicts(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Erro
             kept(folder, row)?
         ))
     });
-    let head = "<th>Verdict</th><th>Scenario</th><th class=\"number\">Trials</th><th class=\"number\">Records</th>\
+    let head = "<th>Outcome</th><th>Scenario</th><th class=\"number\">Trials</th><th class=\"number\">Records</th>\
                 <th>Reports</th>";
     Ok(table(head, &rows.collect::<Result<String, Error>>()?))
 }

@@ -3,7 +3,8 @@
 use core::cmp::Reverse;
 
 use super::{Account, Amount, Count, Group, Topic};
-use crate::numbers::{counted, rounded, thousands};
+use crate::figures::Figure;
+use crate::numbers::{counted, thousands};
 use crate::table::{Cell, Table};
 
 /// How many topics or groups a sentence names.
@@ -174,7 +175,7 @@ impl Row for Topic {
     }
 
     fn figures(&self) -> Vec<Cell> {
-        let outage = self.longest_outage.map(|seconds| rounded(seconds) + " s");
+        let outage = self.longest_outage.map(|seconds| Figure::Recovery.show(seconds));
         vec![Cell::new(outage.as_deref().unwrap_or("unknown"))]
     }
 
@@ -204,7 +205,7 @@ impl Row for Group {
     }
 
     fn figures(&self) -> Vec<Cell> {
-        let recovery = match self.recovery.map(|seconds| rounded(seconds) + " s") {
+        let recovery = match self.recovery.map(|seconds| Figure::Recovery.show(seconds)) {
             _ if self.overloaded_trials > 0 => Cell::new("cannot keep up").bad_if(true),
             Some(time) if self.unrecovered_trials > 0 => Cell::new(format!("at least {time}")).bad_if(true),
             Some(time) => Cell::new(time),

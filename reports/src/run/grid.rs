@@ -8,12 +8,13 @@ use std::fmt::Write as _;
 
 use super::{RunSummary, ScenarioSummary};
 use crate::account::{Account, Count};
-use crate::escape;
 use crate::figures::Figure;
 use crate::numbers::{counted, time};
+use crate::outcome::Outcome;
 use crate::requirements::{Kind, Status};
 use crate::summary::Cell;
 use crate::table::{self, Table};
+use crate::{chart, escape};
 
 /// The cells of one scenario.
 #[derive(Debug)]
@@ -43,6 +44,8 @@ pub(crate) struct Entry {
     pub min: f64,
     pub max: f64,
     pub text: String,
+    /// Whether it counts records that are gone, or is a measure that missed its bound.
+    pub is_harm: bool,
 }
 
 impl<'a> Grid<'a> {
@@ -167,7 +170,7 @@ impl<'a> Grid<'a> {
             let verdict = if has_bounds {
                 row.held()
             } else {
-                row.summary.row.verdict.to_string()
+                Outcome::of_row(&row.summary.row).records
             };
             match row.account().overload() {
                 Some(overload) => format!("{verdict}; {overload}"),
@@ -175,7 +178,7 @@ impl<'a> Grid<'a> {
             }
         };
         (
-            if has_bounds { "kept" } else { "verdict" },
+            if has_bounds { "kept" } else { "outcome" },
             self.rows.iter().map(result).collect(),
         )
     }
@@ -236,6 +239,7 @@ impl Row<'_> {
             min: sum.records as f64,
             max: sum.records as f64,
             text: sum.to_string(),
+            is_harm: sum.records > 0 && (chart::is_loss(count) || count == Count::Failed),
         }
     }
 
@@ -268,7 +272,9 @@ impl Row<'_> {
     fn figure(&self, figure: Figure) -> Option<Entry> {
         let spread = self.summary.row.details.figures.spread(figure)?;
         let mut text = figure.show(spread.median);
-        if number(spread.min) != number(spread.max) {
+        if figure == Figure::Recovery && spread.max >= 600.0 && spread.min < spread.max {
+            let _ = write!(text, " ({})", range(spread.min * 1e3, spread.max * 1e3, time));
+        } else if number(spread.min) != number(spread.max) {
             let _ = write!(text, " ({})", range(spread.min, spread.max, number));
         }
         if figure == Figure::Recovery && !self.is_recovered() {
@@ -279,6 +285,7 @@ impl Row<'_> {
             min: spread.min,
             max: spread.max,
             text,
+            is_harm: false,
         })
     }
 
@@ -291,6 +298,7 @@ impl Row<'_> {
             min,
             max,
             text,
+            is_harm: !measured.is_unbounded && measured.met < measured.trials,
         })
     }
 }

@@ -1,12 +1,12 @@
 //! The table that a person reads after a run.
 //!
 //! ```text
-//! scenario                  verdict       trials   records   sim time     wall
-//! durability/leader-killed  pass             100     1.0 M    6,000 s   12.3 s
-//! durability/acks-one       allowed          100     1.0 M    6,000 s   11.9 s
+//! scenario                  outcome         trials   records   sim time     wall
+//! durability/leader-killed  nothing lost       100     1.0 M    6,000 s   12.3 s
+//! durability/acks-one       37 lost            100     1.0 M    6,000 s   11.9 s
 //!     lost: 37 of 1,000,000 records in orders (acks=1)
 //!
-//! 2 scenarios, 200 trials · 1 allowed · 1 pass
+//! 2 scenarios, 200 trials · 2 passed
 //! 2.0 M records acknowledged, 2.0 M consumed, 12,000 simulated s in 24.2 s of wall time, summed over trials (496×)
 //! ```
 
@@ -20,6 +20,7 @@ use super::{AllowedCount, Expected, MeasuredRange, SummaryRow};
 use crate::account::{Account, Count};
 use crate::details::{SlowShutdown, with_errors};
 use crate::escape::{terminal, terminal_lines};
+use crate::outcome::{Outcome, Severity};
 use crate::record::GroupTotals;
 use crate::requirements::Listing;
 use crate::verdict::Word;
@@ -28,15 +29,6 @@ use crate::{latency, numbers};
 /// A table of this many scenarios also says what each one teaches. A longer table is scanned rather than read, and the
 /// user who runs a single scenario already knows what it is about.
 const ROWS_WITH_LESSONS: RangeInclusive<usize> = 2..=20;
-
-/// The verdicts that a new user could mistake for failures.
-const LEGEND: [(Word, &str); 2] = [
-    (Word::Found, "the scenario expects an anomaly, and a trial showed it"),
-    (
-        Word::Allowed,
-        "every anomaly is permitted, for the reason in parentheses",
-    ),
-];
 
 /// The table with all details, the totals and the warnings, with a newline at its end. It aims at `width` terminal
 /// columns: long scenario names are shortened to fit, and reasons are wrapped. A warning stays one line, for `grep`.
@@ -73,8 +65,17 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
     let mut text = String::new();
     if !rows.is_empty() {
         let widest = rows.iter().map(|row| terminal(&row.scenario).width()).max();
+        let figures = &FIGURES[..if width < NARROW { 2 } else { FIGURES.len() }];
+        let room = width.saturating_sub(figures.iter().map(|(_, width)| width).sum::<usize>() + 2);
+        let scenario = widest
+            .unwrap_or(0)
+            .clamp(8, room.saturating_sub(LEAST_OUTCOME).clamp(16, 64));
+        let limit = room.saturating_sub(scenario).max(LEAST_OUTCOME);
+        let outcomes = rows.iter().map(|row| outcome_within(row, limit).width());
         let columns = Columns {
-            scenario: widest.unwrap_or(0).clamp(8, scenario_limit(width)),
+            scenario,
+            outcome: outcomes.fold("outcome".len(), usize::max),
+            figures,
             width,
             colour,
         };
@@ -106,11 +107,6 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
         text.push('\n');
     }
     totals(&mut text, rows, width, colour);
-    for (verdict, meaning) in LEGEND {
-        if rows.iter().any(|row| row.verdict == verdict && has_lesson(row)) {
-            let _ = writeln!(text, "`{verdict}` is a success: {meaning}");
-        }
-    }
     for row in rows {
         for warning in row.warnings() {
             let _ = writeln!(text, "{}", terminal(&format!("warning: {}: {warning}", row.scenario)));
@@ -124,16 +120,28 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
 
 /// Columns of the figures, each with the two blanks before it.
 const FIGURES: [(&str, usize); 4] = [("trials", 8), ("records", 10), ("sim time", 11), ("wall", 9)];
-const VERDICT: usize = 2 + "inconclusive".len();
+/// A narrower terminal gets only the first two.
+const NARROW: usize = 100;
+/// A scenario's name gives way to this much of its outcome.
+const LEAST_OUTCOME: usize = 26;
 
-/// The figures must have room beside the scenario's name, and a name wider than this is hardly read.
-fn scenario_limit(width: usize) -> usize {
-    let figures: usize = FIGURES.iter().map(|(_, width)| width).sum();
-    width.saturating_sub(VERDICT + figures + 2).clamp(16, 64)
+/// The outcome, without its timing if there is no room for that. The lines below the row have all of it.
+fn outcome_within(row: &SummaryRow, width: usize) -> String {
+    let outcome = Outcome::of_row(row);
+    let [whole, records] = [outcome.to_string(), outcome.records].map(|text| terminal(&text).to_string());
+    if whole.width() <= width {
+        whole
+    } else if records.width() <= width {
+        records
+    } else {
+        take(records.chars(), width - 1) + "…"
+    }
 }
 
 struct Columns {
     scenario: usize,
+    outcome: usize,
+    figures: &'static [(&'static str, usize)],
     width: usize,
     colour: bool,
 }
@@ -141,8 +149,8 @@ struct Columns {
 impl Columns {
     fn heading(&self, text: &mut String) {
         let mut line = pad("scenario", self.scenario);
-        line += &format!("  {:<1$}", "verdict", VERDICT - 2);
-        for (name, width) in FIGURES {
+        line += &format!("  {}", pad("outcome", self.outcome));
+        for (name, width) in self.figures {
             line += &format!("{name:>width$}");
         }
         let _ = writeln!(text, "{}", paint(&line, "2", self.colour));
@@ -150,23 +158,26 @@ impl Columns {
 
     fn figures(&self, text: &mut String, row: &SummaryRow) {
         let name = pad(&cut_front(&terminal(&row.scenario), self.scenario), self.scenario);
-        let word = pad(row.verdict.as_str(), VERDICT - 2);
-        let _ = write!(text, "{name}  {}", paint(&word, sgr(row.verdict), self.colour));
+        let outcome = pad(&outcome_within(row, self.outcome), self.outcome);
+        let colour = sgr(Outcome::of_row(row).severity);
+        let _ = write!(text, "{name}  {}", paint(&outcome, colour, self.colour));
         let figures = [
             numbers::thousands(row.trials),
             numbers::short(row.records),
             format!("{} s", numbers::thousands(row.sim_seconds.round() as u64)),
             seconds(row.wall_seconds),
         ];
-        for (figure, (_, width)) in figures.iter().zip(FIGURES) {
+        for (figure, (_, width)) in figures.iter().zip(self.figures) {
             let _ = write!(text, "{figure:>width$}");
         }
     }
 
     /// Ends a row: its detail beside the figures if it fits there, and the lesson and `lines` below.
     fn below(&self, text: &mut String, detail: &str, lesson: Option<&str>, lines: Vec<String>) {
-        let figures: usize = FIGURES.iter().map(|(_, width)| width).sum();
-        let room = self.width.saturating_sub(self.scenario + VERDICT + figures + 2);
+        let figures: usize = self.figures.iter().map(|(_, width)| width).sum();
+        let room = self
+            .width
+            .saturating_sub(self.scenario + 2 + self.outcome + figures + 2);
         let detail = terminal(detail);
         let _ = match detail.width() {
             0 => writeln!(text),
@@ -320,8 +331,13 @@ fn background(row: &SummaryRow) -> Vec<String> {
             numbers::thousands(planned)
         )
     });
-    faults
+    let verdict = Word::ALL
+        .iter()
+        .find(|(word, _)| *word == row.verdict && *word != Word::Pass);
+    let verdict = verdict.map(|(word, meaning)| format!("verdict: {word} ({meaning})"));
+    verdict
         .into_iter()
+        .chain(faults)
         .chain(work(row))
         .chain(latencies)
         .chain(notes)
@@ -413,12 +429,21 @@ fn totals(text: &mut String, rows: &[SummaryRow], width: usize, colour: bool) {
         numbers::counted(trials, "trial")
     );
     let mut used = line.width();
-    for (verdict, _) in Word::ALL.into_iter().rev() {
-        let count = rows.iter().filter(|row| row.verdict == verdict).count();
+    let result = |row: &SummaryRow| match row.verdict {
+        Word::Inconclusive => Severity::Disturbed,
+        verdict if verdict.is_as_expected() => Severity::Clean,
+        _ => Severity::Failed,
+    };
+    for (severity, words) in [
+        (Severity::Failed, "failed"),
+        (Severity::Disturbed, "without a verdict"),
+        (Severity::Clean, "passed"),
+    ] {
+        let count = rows.iter().filter(|row| result(row) == severity).count();
         if count == 0 {
             continue;
         }
-        let part = format!("{count} {verdict}");
+        let part = format!("{count} {words}");
         let separator = if used + 3 + part.width() > width {
             "\n  "
         } else {
@@ -426,7 +451,7 @@ fn totals(text: &mut String, rows: &[SummaryRow], width: usize, colour: bool) {
         };
         used = part.width() + if separator == " · " { used + 3 } else { 2 };
         line += separator;
-        line += &paint(&part, sgr(verdict), colour);
+        line += &paint(&part, sgr(severity), colour);
     }
     let _ = writeln!(text, "{line}");
     let consumed: Option<u64> = rows.iter().map(|row| row.consumed).sum();
@@ -491,10 +516,10 @@ fn take(chars: impl Iterator<Item = char>, width: usize) -> String {
 }
 
 /// The terminal's own green, yellow and red: they fit its background.
-fn sgr(word: Word) -> &'static str {
-    match word {
-        Word::Pass | Word::Allowed | Word::Found => "32",
-        Word::Inconclusive => "33",
-        Word::Missed | Word::Violation | Word::Error => "1;31",
+fn sgr(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Clean => "32",
+        Severity::Disturbed | Severity::Harmed => "33",
+        Severity::Failed => "1;31",
     }
 }

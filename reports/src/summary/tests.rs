@@ -192,7 +192,6 @@ fn a_table_of_a_few_scenarios_says_what_the_successful_ones_teach() {
     for (count, lessons) in [(1, 0), (2, 2), (20, 20), (21, 0)] {
         let text = brief_table(&vec![rows[0].clone(); count], 120, false);
         assert_eq!(text.matches("The lesson").count(), lessons, "{text}");
-        assert_eq!(text.contains("`allowed` is a success"), lessons > 0, "{text}");
     }
 }
 
@@ -217,8 +216,8 @@ fn no_reason_is_cut_off() {
 #[test]
 fn colour_changes_nothing_but_the_colour() {
     let mut coloured = table(&rows(), 120, true);
-    assert!(coloured.contains("\x1b[1;31mviolation"), "{coloured}");
-    assert!(coloured.contains("\x1b[32mpass"), "{coloured}");
+    assert!(coloured.contains("\x1b[1;31mFAILED"), "{coloured}");
+    assert!(coloured.contains("\x1b[32mpassed"), "{coloured}");
     for sgr in ["\x1b[0m", "\x1b[2m", "\x1b[32m", "\x1b[33m", "\x1b[1;31m"] {
         coloured = coloured.replace(sgr, "");
     }

@@ -22,19 +22,20 @@ pub fn verdict_text(scenario: &Scenario, outcome: &Outcome, occasion: Occasion) 
         Occasion::First => ("", ""),
         Occasion::Replay => (" reproduced", "no failure reproduced: "),
     };
+    let records = reports::outcome::Outcome::new(judgement.word, &outcome.details).to_string();
     let judged = match judgement.word {
         Word::Violation | Word::Missed => format!("{}{reproduced}: {signature}\n  {evidence}", judgement.word),
         Word::Inconclusive if evidence.is_empty() => signature,
         Word::Inconclusive | Word::Error => format!("{signature}\n  {evidence}"),
         Word::Pass | Word::Allowed | Word::Found => match (&scenario.expect, judgement.word) {
-            (_, Word::Found) => format!("found as expected: {signature}\n  {evidence}"),
+            (_, Word::Found) => format!("{}\nfound as expected: {signature}\n  {evidence}", terminal(&records)),
             (Expectation::Finds(names), _) => {
                 format!(
                     "{not_reproduced}this seed does not show the expected {}",
                     names.iter().map(|name| readable(name)).collect::<Vec<_>>().join(", ")
                 )
             }
-            (_, verdict) => format!("{not_reproduced}{verdict}"),
+            (_, verdict) => format!("{not_reproduced}{} ({verdict})", terminal(&records)),
         },
     };
     let checked = outcome.details.checked_line().map(|line| terminal(&line) + "\n");

@@ -11,6 +11,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise,
     fewer_retries_are_not_worse_than_the_baseline,
     a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group,
+    a_long_trial_has_a_close_up_of_its_fault,
 ];
 
 const CUT_OFF: &str = r#"duration = "30s"
@@ -63,8 +64,8 @@ fn every_output_shows_the_same_loss(place: &Place) {
         .real(&format!("run a.toml --seed 0 {ACKS_1} --verbose --no-keep"))
         .prints("false-ack-offset");
     let grid = place.real("run a.toml --seed 0 --vary producers.shop.config.acks=all,1 --no-plots");
-    grid.prints("verdict lost")
-        .prints(&format!("1 allowed {} ", lost(trial)));
+    grid.prints("outcome lost")
+        .prints(&format!("1 {0} lost {0} ", lost(trial)));
 }
 
 fn a_loss_that_appears_or_grows_fails_the_baseline(place: &Place) {
@@ -141,13 +142,46 @@ fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place)
     said.prints("2 settings, with no bounds to keep");
     let markdown = place.text("out/summary.md");
     assert!(
-        !markdown.contains("kept") && markdown.contains("| 20ms | pass |"),
+        !markdown.contains("kept") && markdown.contains("| 20ms | nothing lost |"),
         "{markdown}"
     );
     assert!(
-        markdown.contains("| 150ms | pass; billing cannot keep up |"),
+        markdown.contains("| 150ms | nothing lost; billing cannot keep up |"),
         "{markdown}"
     );
     place.write("a.toml", &format!("forbid = ['lost-write']\n{WORKER}"));
     place.real(grid).ended(0).prints("2 of 2 settings kept all bounds");
+}
+
+fn a_long_trial_has_a_close_up_of_its_fault(place: &Place) {
+    let scenario = r#"
+        duration = "15m"
+        topics = [{ name = "orders" }]
+        producers = [{ name = "shop", topic = "orders", rate = 1 }]
+        consumers = [{ name = "billing", topic = "orders" }]
+        faults = [{ at = "10m", for = "30s", pause = "client billing/1" }]
+    "#;
+    place.write("long.toml", scenario);
+    let said = place.real("run long.toml --seed 0 --keep --out out").ended(0);
+    said.prints("nothing lost; recovered in 30");
+    let record: Value = serde_json::from_str(&place.text("out/long/0/record.json")).expect("a record");
+    let close_up = &record["close_ups"][0];
+    let number = |value: &Value| value.as_f64().expect("a number");
+    let (from, width) = (number(&close_up["from"]), number(&close_up["bucket_seconds"]));
+    assert!(width <= 1.0 && number(&record["bucket_seconds"]) >= 4.0, "{close_up}");
+    let paused = ((601.0 - from) / width) as usize..((629.0 - from) / width) as usize;
+    let records = |series: &str| {
+        paused
+            .clone()
+            .map(|bucket| number(&close_up[series][bucket]) * width)
+            .sum::<f64>()
+    };
+    assert!(
+        records("useful_throughput") == 0.0 && records("produced") > 10.0,
+        "{close_up}"
+    );
+    assert!(
+        number(&close_up["lag"][paused.end]) >= records("produced"),
+        "{close_up}"
+    );
 }

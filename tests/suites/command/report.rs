@@ -199,7 +199,7 @@ fn the_index_of_a_report_lists_signatures_also_after_a_merge(place: &Place) {
         "<h1>1 of 2 scenarios failed</h1>",
         "<strong>lost-write: the only copy died</strong>",
         "<pre>trial replay scenarios/bad.toml --seed 0</pre></td><td class=\"number\">5</td>",
-        "pass</span></td><td><strong>good</strong>",
+        "title=\"verdict: pass\">passed</span></td><td><strong>good</strong>",
     ] {
         assert!(index.contains(shown), "{shown}");
     }

@@ -28,6 +28,9 @@ use crate::summary::{command, results};
 use crate::verdict::{Occasion, verdict_text};
 use crate::voice::Voice;
 
+/// The commands that a failure names, besides `replay`.
+const DIAGNOSES: [&str; 2] = ["why", "shrink"];
+
 impl Run<'_> {
     /// Prints and publishes the results.
     pub(super) fn report(
@@ -80,11 +83,13 @@ impl Run<'_> {
             }
             None => {
                 self.print_table(&summary, &swept, collected, &publish, voice);
-                commands.extend(
-                    failures
-                        .first()
-                        .and_then(|(name, first)| self.shrink_command(&swept, name, first.seed)),
-                );
+                if let Some((name, first)) = failures.first() {
+                    commands.extend(
+                        DIAGNOSES
+                            .iter()
+                            .filter_map(|verb| self.diagnosis_command(verb, &swept, name, first.seed)),
+                    );
+                }
                 commands.extend(match failures.first() {
                     Some((_, first)) => Some(first.replay.clone()),
                     None => self.repeat_missing(&summary),
@@ -124,12 +129,10 @@ impl Run<'_> {
         if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
             lines.push(terminal(&format!("files: {}", folder.display())));
             lines.extend(report_line(folder));
-            let shrink = self.shrink_command(swept, &summary.row.scenario, outcome.seed);
-            lines.extend(
-                shrink
-                    .filter(|_| outcome.judgement.failure().is_some())
-                    .map(|shrink| format!("shrink: {shrink}")),
-            );
+            for verb in DIAGNOSES.iter().filter(|_| outcome.judgement.failure().is_some()) {
+                let command = self.diagnosis_command(verb, swept, &summary.row.scenario, outcome.seed);
+                lines.extend(command.map(|command| format!("{verb}: {command}")));
+            }
             lines.push(format!("replay: {}", self.replay(swept, 0, outcome.seed)));
         }
         voice.remark(lines.join("\n"));

@@ -88,19 +88,19 @@ impl Run<'_> {
         ])
     }
 
-    /// The command that shrinks a failure, if its seed repeats it.
-    pub(super) fn shrink_command(&self, swept: &Swept, scenario: &str, seed: u64) -> Option<String> {
+    /// The command `shrink` or `why` for a failure, if its seed repeats it.
+    pub(super) fn diagnosis_command(&self, verb: &str, swept: &Swept, scenario: &str, seed: u64) -> Option<String> {
         let index = self.index_of(scenario).filter(|_| self.executor.is_deterministic())?;
         if self.executor.runs_programs() {
             let folder = swept
                 .folders
                 .get(&(index, seed))
                 .filter(|_| !swept.unrepeatable.contains(&(index, seed)))?;
-            return Some(command("shrink", folder, &format!(" --seed {seed} --exec"), &[]));
+            return Some(command(verb, folder, &format!(" --seed {seed} --exec"), &[]));
         }
         let (loaded, _) = &self.plan.scenarios[index];
         Some(command(
-            "shrink",
+            verb,
             &loaded.path,
             &format!(" --seed {seed}"),
             &self.plan.overrides_of(loaded).arguments(),
