@@ -16,6 +16,9 @@ macro_rules! causes {
         pub enum Cause { $(#[doc = $doc] $variant,)* }
 
         impl Cause {
+            /// Every cause, with what it means.
+            pub const ALL: &[(Cause, &str)] = &[$((Cause::$variant, $doc),)*];
+
             /// How a line of the results names it.
             #[must_use]
             pub fn text(self) -> &'static str {
@@ -32,7 +35,7 @@ causes! {
         "The record was acknowledged under `acks=all` while one replica was in sync, and that replica lost it.";
     UncleanElection = "unclean leader election":
         "The topic's config let a replica outside the ISR lead, although another still had the record.";
-    ForcedElection = "unclean election forced by an operator": "The same on an operator's request.";
+    ForcedElection = "unclean election forced by an operator": "An operator made a replica outside the ISR lead, although another still had the record.";
     PowerLoss = "power loss before a flush": "Replicas lost power before they had flushed the record.";
     LostDisk = "lost or corrupt disk": "A replica that had the record got a new disk, or found it damaged.";
     KafkaWeakness = "a known weakness of Kafka": "One of Kafka's known weaknesses, which the finding names.";
@@ -65,8 +68,8 @@ causes! {
     Backpressure = "backpressure": "The producer lowered its rate while a group lagged.";
     ProducerDown = "producer down": "The producer's process was not running, or ended while it was behind.";
     BufferFull = "producer blocked on a full buffer": "The producer was still behind its schedule when the load ended.";
-    TransactionWait = "producer waiting for a transaction": "The same after waits for its transaction coordinator.";
-    SlowProducer = "producer too slow or paused": "The same for want of CPU time.";
+    TransactionWait = "producer waiting for a transaction": "The producer was still behind its schedule when the load ended, because it had waited for its coordinator.";
+    SlowProducer = "producer too slow or paused": "The producer was still behind its schedule when the load ended, for lack of CPU time.";
 
     OutOfRetries = "out of retries": "The producer made as many attempts as its settings allow.";
     NoLeader = "no leader": "The library fails a send whose partition has no leader, however many retries are left.";

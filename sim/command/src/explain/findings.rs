@@ -3,7 +3,7 @@
 use core::fmt::Write as _;
 
 use broker_core::config::Quirks;
-use reports::account::Count;
+use reports::account::{Cause, Count};
 use sim_history::verdict::{CAUGHT, Check, Clause, Weakness};
 use sim_scenario::scenario::keys::TOP;
 use sim_scenario::toml_file::keys::Default;
@@ -201,5 +201,13 @@ pub fn covered(name: &str) -> Option<String> {
     Some(format!(
         "{name} (property)\n  It means: {meaning}.\n  What breaks it is found by: {}.\n",
         checks.join(", ")
+    ))
+}
+
+/// The cause that a count's line names with this text.
+pub fn cause(text: &str) -> Option<String> {
+    let (_, meaning) = Cause::ALL.iter().find(|(cause, _)| cause.text() == text)?;
+    Some(format!(
+        "{text} (cause of a count of records)\n  {meaning}\n  See docs/records.md.\n"
     ))
 }

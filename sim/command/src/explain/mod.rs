@@ -69,6 +69,7 @@ fn explanation(name: &str) -> Result<String, String> {
     if texts.is_empty() {
         texts = meanings_of_printed(name);
     }
+    texts.extend(findings::cause(name));
     // Some library has a setting for nearly any everyday word.
     if texts.len() == libraries::named(name).len() && !Library::NAMES.contains(&name) {
         let near_name = nearest(name, names());

@@ -41,6 +41,7 @@ fn literals(file: &str, start: &str, end: &str) -> Vec<String> {
 fn every_label_of_a_table_is_explained() {
     let public = (Word::ALL.iter().map(|(word, _)| word.as_str()))
         .chain(Count::ALL.iter().map(|count| count.name()))
+        .chain(reports::account::Cause::ALL.iter().map(|(cause, _)| cause.text()))
         .chain(Change::HEAD)
         .chain(sim_drill::Kind::names());
     let private = PRIVATE_TABLES
