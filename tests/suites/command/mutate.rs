@@ -150,7 +150,21 @@ fn a_harm_is_found_whatever_hides_it(place: &Place) {
         consumers = [{ name = 'mail', topic = 'invoices' }]";
     let librdkafka = "workers = [{ name = 'billing', count = 2, topics = ['orders'], processing = '20ms', \
         consumer = { 'trial.client' = 'librdkafka', 'auto.offset.reset' = 'earliest' } }]";
+    let two_tables = "workers = [{ name = 'old', group = 'g', topics = ['orders'], processing = '20ms' }, \
+        { name = 'new', group = 'g', topics = ['orders'], processing = '20ms' }]";
+    let workers = "workers = [{ name = 'billing', topics = ['orders'], processing = '20ms' }]";
+    let share = workers.replace(" }]", ", share = {} }]\ncluster.version = '4.4'");
+    let burst = "producers = [{ name = 'shop', topic = 'orders', rate = 5, schedule = [{ at = '12s', rate = 0 }] }]";
     for (parts, shard, owner, result) in [
+        (
+            [orders, shop, "cluster.dedicated_controllers = 1"],
+            8,
+            "orders",
+            "missed",
+        ),
+        ([orders, shop, two_tables], 11, "new", "missed"),
+        ([orders, shop, &share], 11, "billing", "missed"),
+        ([orders, burst, workers], 12, "billing", "missed"),
         // A slow producer without keys leaves most partitions idle.
         ([orders, shop, ""], 6, "orders", "missed"),
         ([orders, shop, ""], 7, "orders", "not_forbidden"),

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use sim_scenario::faults::create_partitions::CreatePartitions;
+use sim_scenario::faults::kill::Kill;
 use sim_scenario::faults::pause::Pause;
 use sim_scenario::faults::stop::Stop;
 use sim_scenario::faults::{PlannedFault, Target};
@@ -13,6 +14,7 @@ use crate::failure::Failure;
 use crate::faults::{Script, instances};
 use crate::kind::Kind;
 use crate::layout::Domain;
+use crate::timing::{OUTLAST, Timeouts};
 
 /// A consumer notices added partitions this much later than a producer.
 pub(super) const STALE_METADATA: Duration = Duration::from_secs(30);
@@ -28,6 +30,8 @@ pub(super) enum Event {
     AddedPartitions,
     /// All workers and consumers are down for longer than a short retention.
     ReadersDown,
+    /// A follower misses some records, and returns when the other replicas have crashed.
+    StaleReplicaLeft,
 }
 
 impl Event {
@@ -36,12 +40,14 @@ impl Event {
             Event::Failure(kind) => kind.name(),
             Event::AddedPartitions => "added-partitions",
             Event::ReadersDown => "consumers-down",
+            Event::StaleReplicaLeft => "stale-replica",
         }
     }
 
     /// Whether it strikes particular brokers.
     pub fn is_aimed(self) -> bool {
-        matches!(self, Event::Failure(kind) if kind != Kind::LostResponses && !kind.hits_consumers())
+        self == Event::StaleReplicaLeft
+            || matches!(self, Event::Failure(kind) if !matches!(kind, Kind::LostResponses | Kind::PowerLoss) && !kind.hits_consumers())
     }
 
     /// Its faults, and a clause that describes them.
@@ -50,6 +56,10 @@ impl Event {
             Event::Failure(kind) => kind,
             Event::AddedPartitions => return (add_partitions(scenario, start), "partitions are added".to_owned()),
             Event::ReadersDown => return (stop_readers(scenario, start), "consumers are down".to_owned()),
+            Event::StaleReplicaLeft => {
+                let title = format!("the {aim} crashes, and only a stale replica is left");
+                return (leave_stale_replica(scenario, aim, start), title);
+            }
         };
         let mut failure = Failure::of(kind);
         if let Target::Zone(zone) = aim {
@@ -69,6 +79,28 @@ impl Event {
         let script = Script::aimed(&failure, nodes, scenario, start, &BTreeSet::new());
         (script, format!("{who} {}", kind.verb()))
     }
+}
+
+fn leave_stale_replica(scenario: &Scenario, leader: &Target, start: Duration) -> Script {
+    let mut script = Script {
+        faults: Vec::new(),
+        end: start,
+    };
+    // Three brokers that are also the controllers can elect nobody while two of them are down.
+    let keeps_quorum = scenario.cluster.dedicated_controllers > 0 || scenario.cluster.brokers > 3;
+    if let Target::LeaderOf(topic, partition) = leader
+        && keeps_quorum
+    {
+        let length = Timeouts::of(scenario).failover(Kind::BrokerCrash) + OUTLAST;
+        let follower = Target::FollowerOf(topic.clone(), *partition);
+        script.add(start, length + Duration::from_secs(1), Kill(follower.clone()));
+        script.add(
+            start + length,
+            length,
+            Kill(Target::Several(vec![leader.clone(), follower])),
+        );
+    }
+    script
 }
 
 fn add_partitions(scenario: &Scenario, start: Duration) -> Script {

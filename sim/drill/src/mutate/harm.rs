@@ -1,5 +1,6 @@
 //! What a weakening does to records although no requirement fails.
 
+use core::mem::discriminant;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Count;
@@ -93,10 +94,10 @@ impl Comparison<'_> {
     /// The gravest harm that only the mutant does, with the requirement that would forbid it.
     pub fn new_harm(&self) -> Option<String> {
         let Loaded { scenario, path, .. } = self.file;
-        let is_unlimited = |count: &Count| !scenario.counts_at_most.contains_key(count) && !self.is_forbidden(*count);
+        let is_tolerated = |count: &Count| !self.is_forbidden(*count);
         let Some(count) = COUNTS
             .into_iter()
-            .filter(is_unlimited)
+            .filter(is_tolerated)
             .find(|count| self.is_new(*count))
         else {
             return self.subjects.iter().find_map(|subject| self.new_wait(subject));
@@ -104,6 +105,13 @@ impl Comparison<'_> {
         if count == Count::Aborted {
             return Some(format!(
                 "it processes aborted records{}, which no count includes",
+                self.when
+            ));
+        }
+        if scenario.counts_at_most.contains_key(&count) {
+            return Some(format!(
+                "{} records{}, but no more than `at_most` allows",
+                count.name(),
                 self.when
             ));
         }
@@ -152,10 +160,15 @@ impl Comparison<'_> {
         let with_margin = |seconds: f64| (seconds * 1.5 + 5.0).ceil();
         let longest = |trials: &[Harms]| trials.iter().map(|trial| trial.wait(subject)).fold(0.0, f64::max);
         let pairs = self.weakened.iter().zip(self.original);
-        let mut waits = pairs.map(|(weakened, original)| (weakened.wait(subject), original.wait(subject)));
-        let (seconds, usual) = waits.find(|(seconds, usual)| *seconds > with_margin(*usual))?;
+        let waits = pairs.map(|(weakened, original)| (weakened.wait(subject), original.wait(subject)));
+        let (seconds, usual) = waits
+            .filter(|(seconds, usual)| *seconds > with_margin(*usual))
+            .max_by(|one, other| one.0.total_cmp(&other.0))?;
         let harm = format!("a wait of {seconds:.0} s instead of {usual:.0} s{}", self.when);
-        let bound = with_margin(longest(self.original).max(longest(self.own)));
+        // The next failure may hit this subject as this one hit another.
+        let all = self.original.iter().chain(self.own).flat_map(|trial| &trial.waits);
+        let alike = all.filter(|(other, _)| discriminant(*other) == discriminant(subject));
+        let bound = with_margin(alike.map(|(_, seconds)| *seconds).fold(0.0, f64::max));
         let measure = match subject {
             _ if longest(self.weakened) <= bound => return Some(harm),
             Subject::Group(name) => format!(

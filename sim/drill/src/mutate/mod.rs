@@ -36,6 +36,7 @@ pub use self::trials::Trials;
 use self::trials::{Mutant, Run, run_each, weakened};
 use self::variant::Variant;
 use self::weakenings::Weakening;
+use crate::kind::Kind;
 
 /// A failure is tried with this many of a file's seeds.
 const SEARCH_SEEDS: u64 = 3;
@@ -304,20 +305,16 @@ impl Search<'_, '_> {
         for &event in weakening.events {
             let is_aimed = event.is_aimed();
             for aim in aims.iter().take(if is_aimed { aims.len() } else { 1 }) {
-                let mut undecided = rows.undecided(mutants);
-                undecided.retain(|mutant| !is_aimed || mutant.aims.contains(aim));
-                match self.candidate(base, event, aim, &undecided) {
-                    Some(Ok(candidate)) => {
-                        for (mutant, finding, harm) in self.try_candidate(candidate, &undecided, rows) {
-                            rows.note(mutant, finding, harm);
-                        }
+                // A failure hits one member of a group, so those with other settings may need one more.
+                let mut tried = None;
+                loop {
+                    let mut undecided = rows.undecided(mutants);
+                    undecided.retain(|mutant| !is_aimed || mutant.aims.contains(aim));
+                    if tried.is_some_and(|count| is_aimed || count == undecided.len()) {
+                        break;
                     }
-                    Some(Err(why)) => {
-                        for mutant in undecided {
-                            rows.note(mutant, Finding::NotChecked, why.clone());
-                        }
-                    }
-                    None => {}
+                    tried = Some(undecided.len());
+                    self.try_event(base, event, aim, &undecided, rows);
                 }
             }
         }
@@ -325,6 +322,22 @@ impl Search<'_, '_> {
         harms_in_earlier.retain(|(_, finding, _)| *finding == Finding::NotForbidden);
         for (mutant, finding, harm) in harms_in_earlier {
             rows.note(mutant, finding, harm);
+        }
+    }
+
+    fn try_event(&mut self, base: usize, event: Event, aim: &Target, mutants: &[&Mutant], rows: &mut Rows) {
+        match self.candidate(base, event, aim, mutants) {
+            Some(Ok(candidate)) => {
+                for (mutant, finding, harm) in self.try_candidate(candidate, mutants, rows) {
+                    rows.note(mutant, finding, harm);
+                }
+            }
+            Some(Err(why)) => {
+                for mutant in mutants {
+                    rows.note(mutant, Finding::NotChecked, why.clone());
+                }
+            }
+            None => {}
         }
     }
 
@@ -364,7 +377,10 @@ impl Search<'_, '_> {
                 Ok(run) => {
                     let comparison = self.comparison(mutant, *base, [&run, original], &when);
                     harms.extend(comparison.new_harm().map(|harm| (mutant, Finding::NotForbidden, harm)));
-                    harms.extend(comparison.waived_harm().map(|harm| (mutant, Finding::NotChecked, harm)));
+                    // No setting keeps every record when all replicas lose power.
+                    if variant.event != Event::Failure(Kind::PowerLoss) {
+                        harms.extend(comparison.waived_harm().map(|harm| (mutant, Finding::NotChecked, harm)));
+                    }
                 }
                 Err(why) => rows.note(mutant, Finding::NotChecked, why),
             }

@@ -14,6 +14,8 @@ use crate::timing::has_short_retention;
 const CALM: Duration = Duration::from_secs(20);
 /// With this many, hardly any partition is left without a key.
 const KEYS_PER_PARTITION: u32 = 10;
+/// In records per second.
+const LEAST_RATE: f64 = 1.0;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Variant {
@@ -35,7 +37,8 @@ impl Variant {
             .map(|fault| fault.until.unwrap_or(fault.at))
             .max();
         let start = own_end.unwrap_or(original.warm_up) + CALM;
-        let (script, title) = event.script(weakened, aim, Duration::from_secs(start.as_secs()));
+        let start = Duration::from_secs(start.as_secs());
+        let (script, title) = event.script(weakened, aim, start);
         if script.faults.is_empty() {
             return None;
         }
@@ -75,6 +78,14 @@ impl Variant {
                 keys += &format!(
                     "keys = {{ distribution = \"uniform\", count = {enough} }}    # so that every partition gets records\n"
                 );
+            }
+            let mut unstopped = producers.clone();
+            unstopped.stop = None;
+            if unstopped.records(start, start + CALM) < LEAST_RATE * CALM.as_secs_f64() {
+                keys += &format!("rate = {LEAST_RATE}    # so that the failure meets records\n");
+                if !producers.schedule.is_empty() {
+                    keys += "schedule = []\n";
+                }
             }
             if producers.stop.is_some_and(|stop| stop < end) {
                 keys += &format!("stop = {}\n", duration(end));

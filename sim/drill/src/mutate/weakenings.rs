@@ -4,10 +4,10 @@ use broker_core::config::{
     AcksSetting, AutoOffsetReset, ConsumerConfig, GroupProtocol, IsolationLevel, ProducerConfig,
 };
 use sim_scenario::faults::Target;
-use sim_scenario::scenario::{CommitMode, Keys, Scenario, Topic, WorkerGroup};
+use sim_scenario::scenario::{CommitMode, Keys, Scenario, Topic, WorkerGroup, WorkerProgram};
 use sim_scenario::toml_file::libraries;
 
-use super::event::Event::{self, AddedPartitions, Failure, ReadersDown};
+use super::event::Event::{self, AddedPartitions, Failure, ReadersDown, StaleReplicaLeft};
 use crate::clients::ClientConfig;
 use crate::kind::Kind;
 use crate::results::Subject;
@@ -106,7 +106,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "unclean-elections",
-        events: &[Failure(Kind::LagAndCrash)],
+        events: &[Failure(Kind::LagAndCrash), StaleReplicaLeft, Failure(Kind::PowerLoss)],
         edits: |scenario| {
             topics(scenario, ".config", |topic| {
                 let is_clean = topic.replication_factor > 1 && !topic.config.unclean_leader_election_enable;
@@ -132,7 +132,12 @@ pub(super) const ALL: [Weakening; 19] = [
     Weakening {
         name: "commit-in-background",
         events: &[Failure(Kind::ConsumerCrash)],
-        edits: |scenario| workers(scenario, |workers| commit(workers, "async-pool")),
+        edits: |scenario| {
+            workers(scenario, |workers| {
+                let can_pool = workers.program == WorkerProgram::Plain && !workers.is_share();
+                commit(workers, "async-pool").filter(|_| can_pool)
+            })
+        },
     },
     Weakening {
         name: "offset-reset",
@@ -346,7 +351,7 @@ fn workers(scenario: &Scenario, weak: fn(&WorkerGroup) -> Option<Settings>) -> V
 
 fn commit(workers: &WorkerGroup, mode: &str) -> Option<Settings> {
     let is_afterwards = matches!(workers.commit, CommitMode::After | CommitMode::Async | CommitMode::Auto);
-    (is_afterwards && !workers.is_share()).then(|| settings([("commit", &format!("\"{mode}\""))]))
+    is_afterwards.then(|| settings([("commit", &format!("\"{mode}\""))]))
 }
 
 fn topics(scenario: &Scenario, subtable: &str, weak: fn(&Topic) -> Option<Settings>) -> Vec<Edit> {
