@@ -43,6 +43,9 @@ pub struct Details {
     /// The rules that reported the violations of each check, by the check's id.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub violated_rules: BTreeMap<String, BTreeSet<String>>,
+    /// The check whose finding failed the trial, in words. Of several trials', the first in alphabetical order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_check: Option<String>,
     /// The known weaknesses of Kafka that explain findings, by name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub weaknesses: BTreeMap<String, WeaknessCount>,
@@ -207,6 +210,7 @@ impl Details {
         for (topic, batches) in other.compression {
             self.compression.entry(topic).or_default().merge(batches);
         }
+        self.failed_check = self.failed_check.take().into_iter().chain(other.failed_check).min();
         for (check, rules) in other.violated_rules {
             self.violated_rules.entry(check).or_default().extend(rules);
         }

@@ -311,7 +311,7 @@ impl Recovery {
             Unfinished::LoadEnded => format!("the load ended first, so raise `duration` (try \"{enough}s\")"),
             Unfinished::ProducersStopped => {
                 format!(
-                    "the producers stopped first, so raise their `stop` (try \"{enough}s\"), or extend their `schedule`"
+                    "the producers or readers stopped first, so raise their `stop` (try \"{enough}s\"), or extend a `schedule`"
                 )
             }
             Unfinished::FaultLasted => format!(

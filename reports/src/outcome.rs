@@ -1,8 +1,10 @@
 //! What happened to the records of a trial or a scenario, in a few words. Rows, reports and plots lead with it.
 
+use core::cmp::Reverse;
 use core::fmt;
 
 use crate::account::Count;
+use crate::chart::is_loss;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::record::RunRecord;
@@ -12,6 +14,8 @@ use crate::verdict::Word;
 
 /// How many kinds of anomaly an outcome names. The counts of records have the others.
 const NAMED: usize = 2;
+/// A cluster that starts takes no writes for a few seconds, which is no news.
+const LONG_WAIT_SECONDS: f64 = 15.0;
 
 /// Such as `39 lost, as expected`, `nothing lost; recovered in 11 s` or `FAILED: 12 duplicated`.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -33,7 +37,7 @@ pub enum Severity {
     Clean,
     /// Records were repeated or reordered, say, or a group cannot keep up, or the trials had no verdict.
     Disturbed,
-    /// Records were lost or skipped, or their sends failed, but the scenario tolerates that.
+    /// Records were lost or skipped, but the scenario tolerates that.
     Harmed,
     /// The scenario failed.
     Failed,
@@ -56,13 +60,18 @@ impl Outcome {
     #[must_use]
     pub fn new(verdict: Word, details: &Details) -> Outcome {
         let account = &details.account;
-        let mut anomalies = Count::ANOMALIES.to_vec();
+        let mut anomalies = [Count::ANOMALIES, Count::UNPROCESSED].concat();
         anomalies.retain(|count| account.sum(*count).records > 0);
-        let is_harm = |count: &Count| matches!(count, Count::Lost | Count::Skipped | Count::Failed);
+        // Records that are gone come first, and a few duplicates must not hide many dead letters.
+        anomalies.sort_by_key(|count| Reverse((is_loss(*count), account.sum(*count).records)));
         let severity = match verdict {
             Word::Missed | Word::Violation | Word::Error => Severity::Failed,
-            _ if anomalies.iter().any(is_harm) => Severity::Harmed,
-            Word::Pass if anomalies.is_empty() && account.overload().is_none() => Severity::Clean,
+            _ if anomalies.iter().copied().any(is_loss) => Severity::Harmed,
+            Word::Pass
+                if anomalies.is_empty() && account.overload().is_none() && unexplained_wait(details).is_none() =>
+            {
+                Severity::Clean
+            }
             _ => Severity::Disturbed,
         };
         let records = match verdict {
@@ -102,11 +111,8 @@ fn amounts(details: &Details, counts: &[Count]) -> String {
 
 fn tolerated(details: &Details, anomalies: &[Count]) -> String {
     let account = &details.account;
-    let mut counts = anomalies.to_vec();
-    let unprocessed = [Count::DeadLettered, Count::Remaining];
-    counts.extend(unprocessed.into_iter().filter(|count| account.sum(*count).records > 0));
-    if !counts.is_empty() {
-        amounts(details, &counts)
+    if !anomalies.is_empty() {
+        amounts(details, anomalies)
     } else if account.is_empty() {
         // Files of older releases have no counts.
         "passed".to_owned()
@@ -147,7 +153,7 @@ fn failure(verdict: Word, details: &Details, anomalies: &[Count]) -> String {
     let (failing, others): (Vec<Count>, Vec<Count>) = anomalies.iter().partition(is_failing);
     let text = if !failing.is_empty() {
         amounts(details, &failing)
-    } else if let Some(check) = details.violated_rules.keys().next() {
+    } else if let Some(check) = details.failed_check.as_ref().or(details.violated_rules.keys().next()) {
         check.clone()
     } else {
         match missed.first() {
@@ -168,9 +174,24 @@ fn with_losses(text: String, details: &Details, others: &[Count]) -> String {
     }
 }
 
+/// The longest outage of a topic, if it is long and no recovery from a fault covers it.
+fn unexplained_wait(details: &Details) -> Option<f64> {
+    let outages = details.account.topics.values().filter_map(|topic| topic.longest_outage);
+    let recovery = details
+        .figures
+        .spread(Figure::Recovery)
+        .map_or(0.0, |spread| spread.max);
+    outages
+        .reduce(f64::max)
+        .filter(|seconds| *seconds > recovery + LONG_WAIT_SECONDS)
+}
+
 fn timing(details: &Details) -> Option<String> {
     if let Some(overload) = details.account.overload() {
         return Some(overload);
+    }
+    if let Some(seconds) = unexplained_wait(details) {
+        return Some(format!("sends waited up to {}", Figure::Recovery.show(seconds)));
     }
     let longest = details.figures.spread(Figure::Recovery)?.max;
     let time = Figure::Recovery.show(longest);
@@ -205,12 +226,30 @@ mod tests {
         let asked = |kind, name, status| json!({ "requirements": [{ "kind": kind, "name": name, "status": status }] });
         let recovery = |recovered| json!({ "figures": [{ "recoveries": [{ "fault": "kill", "at": 5, "seconds": 11, "recovered": recovered }] }] });
         let (clean, both) = (json!({}), json!({ "lost": 39, "duplicated": 4 }));
-        let violated = json!({ "violated_rules": { "missing-output": ["rule"] } });
+        let violated = json!({ "violated_rules": { "R11": ["rule"] }, "failed_check": "missing-output" });
         for (verdict, topic, more, text) in [
             (Word::Pass, &clean, recovery(true), "nothing lost; recovered in 11 s"),
             (Word::Pass, &clean, recovery(false), "nothing lost; recovery unfinished"),
             (Word::Pass, &json!({ "lost": null }), json!({}), "no loss seen"),
             (Word::Pass, &json!({ "acknowledged": 0 }), json!({}), "no records"),
+            (
+                Word::Pass,
+                &json!({ "longest_outage": 49 }),
+                json!({}),
+                "nothing lost; sends waited up to 49 s",
+            ),
+            (
+                Word::Pass,
+                &json!({ "duplicated": 1, "reordered": 2, "aborted": 51 }),
+                json!({}),
+                "51 aborted, 2 reordered",
+            ),
+            (
+                Word::Allowed,
+                &json!({ "lost": 1, "duplicated": 90 }),
+                json!({}),
+                "1 lost, 90 duplicated",
+            ),
             (Word::Allowed, &both, json!({}), "39 lost, 4 duplicated"),
             (
                 Word::Found,

@@ -27,7 +27,7 @@ pub(crate) fn charts(record: &RunRecord) -> String {
 }
 
 fn throughput(record: &RunRecord) -> String {
-    let useful = &chart::steady::rates(record.useful_throughput(), record.bucket_seconds)[..];
+    let useful = &chart::steady::rates_of(record, record.useful_throughput())[..];
     let range = chart::steady::range(&record.operations.useful_range, useful, 1.0);
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let retried = retries(record);

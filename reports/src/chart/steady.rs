@@ -4,10 +4,15 @@
 //! average would smear the edges of an outage. The series is therefore split where its level changes by more than
 //! chance allows, and averaged within each part.
 
+use crate::record::RunRecord;
+
+const SHORTEST_PART: usize = 6;
 /// An average covers about this many records, so that chance moves it by about 3 %.
 const RECORDS: f64 = 1_000.0;
 /// What one more split costs, in variances. Noise alone rarely gains this much in 400 buckets.
 const SPLIT_COST: f64 = 25.0;
+/// A silence is an outage if this many records were due in it. Chance explains one in 20,000 of those.
+const SILENT_RECORDS: f64 = 10.0;
 /// A second is unusual if it is this many standard deviations from the mean. A day has a few beyond four.
 const UNUSUAL: f64 = 5.0;
 
@@ -22,12 +27,35 @@ pub fn interval(rates: &[f64], bucket_seconds: f64) -> usize {
 /// The rates to draw, one for each bucket.
 #[must_use]
 pub fn rates(rates: &[f64], bucket_seconds: f64) -> Vec<f64> {
+    split_at(rates, bucket_seconds, [])
+}
+
+/// The same for a series of this record. No mean reaches across the start of a fault, since even a small effect must
+/// not appear before its cause.
+#[must_use]
+pub fn rates_of(record: &RunRecord, rates: &[f64]) -> Vec<f64> {
+    let starts = record
+        .all_faults()
+        .map(|fault| (fault.from / record.bucket_seconds) as usize);
+    split_at(rates, record.bucket_seconds, starts)
+}
+
+fn split_at(rates: &[f64], bucket_seconds: f64, starts: impl IntoIterator<Item = usize>) -> Vec<f64> {
     let reach = interval(rates, bucket_seconds) / 2;
     if reach == 0 {
         return rates.to_vec();
     }
     let mut steady = Vec::with_capacity(rates.len());
-    for end in ends_of_levels(rates, bucket_seconds) {
+    let mut ends = ends_of_levels(rates, bucket_seconds);
+    for start in starts {
+        // A part of a few buckets would be as noisy as they are.
+        if (SHORTEST_PART..rates.len()).contains(&start) && ends.iter().all(|end| end.abs_diff(start) >= SHORTEST_PART)
+        {
+            ends.push(start);
+        }
+    }
+    ends.sort_unstable();
+    for end in ends {
         let part = &rates[steady.len()..end];
         for index in 0..part.len() {
             // The window keeps its width at the ends of a part, which would otherwise be the noisiest.
@@ -58,7 +86,7 @@ fn deviations(count: f64) -> f64 {
     2.0 * (count + 0.375).sqrt()
 }
 
-/// The end of each part in the split that has the least squared error, plus a cost for each part.
+/// In no order, the end of each part in the split that has the least squared error, plus a cost for each part.
 fn ends_of_levels(rates: &[f64], bucket_seconds: f64) -> Vec<usize> {
     let values = Vec::from_iter(rates.iter().map(|rate| deviations(rate * bucket_seconds)));
     // Batches make counts vary more than single arrivals do. The median step is about one standard deviation.
@@ -93,7 +121,14 @@ fn ends_of_levels(rates: &[f64], bucket_seconds: f64) -> Vec<usize> {
     }
     let ends = core::iter::successors(Some(values.len()), |end| Some(best[*end].1).filter(|start| *start > 0));
     let mut ends = Vec::from_iter(ends);
-    ends.reverse();
+    // With few records, a silence is plain to see long before it pays for two splits.
+    let mut start = 0;
+    for run in rates.chunk_by(|one, other| (*one == 0.0) == (*other == 0.0)) {
+        if run[0] == 0.0 && run.len() as f64 * mean_count >= SILENT_RECORDS {
+            ends.extend([start, start + run.len()]);
+        }
+        start += run.len();
+    }
     ends
 }
 
@@ -129,6 +164,14 @@ mod tests {
                     }
                 }
             }
+        }
+    }
+
+    #[test]
+    fn an_outage_of_a_slow_load_is_drawn_as_zero() {
+        for seed in 0..20 {
+            let noisy = arrivals(seed, |bucket| if (80..160).contains(&bucket) { 0.0 } else { 0.8 });
+            assert_eq!(rates(&noisy, 0.5)[80..160], [0.0; 80], "seed {seed}");
         }
     }
 

@@ -95,12 +95,8 @@ pub fn scene(name: &str, records: &[RunRecord]) -> Scene {
 }
 
 fn throughput_axis(records: &[RunRecord]) -> f64 {
-    let axis = |record: &RunRecord| {
-        chart::rate_axis_of(
-            record,
-            [&steady::rates(record.useful_throughput(), record.bucket_seconds)[..]],
-        )
-    };
+    let axis =
+        |record: &RunRecord| chart::rate_axis_of(record, [&steady::rates_of(record, record.useful_throughput())[..]]);
     records.iter().map(axis).fold(0.0, f64::max)
 }
 
@@ -280,7 +276,7 @@ impl Panel {
     fn throughput(&self, scene: &mut Scene, record: &RunRecord, values: &[f64]) {
         self.grid(scene, record, values);
         let at = |bucket: usize, rate: f64| self.at((bucket as f64 + 0.5) * record.bucket_seconds, rate);
-        let rates = steady::rates(record.useful_throughput(), record.bucket_seconds);
+        let rates = steady::rates_of(record, record.useful_throughput());
         let range = steady::range(&record.operations.useful_range, &rates, 1.0);
         let pairs = range
             .iter()

@@ -131,7 +131,23 @@ fn lines(record: &RunRecord, timeline: Timeline) -> Vec<Event> {
             dots: Vec::new(),
         }
     };
-    let mut events = Vec::from_iter(record.recovered_at().map(|at| line(at, "recovered", GOOD)));
+    let recoveries = record
+        .details
+        .figures
+        .trials()
+        .iter()
+        .flat_map(|trial| &trial.recoveries);
+    let ends = Vec::from_iter(
+        recoveries
+            .filter(|one| one.seconds > 0.0)
+            .map(|one| (one.at + one.seconds) as u64),
+    );
+    let label = if ends.windows(2).all(|pair| pair[0] == pair[1]) {
+        "recovered"
+    } else {
+        "last recovery"
+    };
+    let mut events = Vec::from_iter(record.recovered_at().map(|at| line(at, label, GOOD)));
     for (measured, miss) in record.misses().take(MISSES) {
         let label = format!("missed at {}: {}", Figure::Recovery.show(miss.at), measured.what);
         events.push(line(miss.at, &text::cut(&label, SMALL, true, RIGHT - LEFT), BAD));

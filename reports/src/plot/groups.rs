@@ -162,8 +162,7 @@ pub fn processing_scene(record: &RunRecord) -> Scene {
             DEAD,
         ),
     ];
-    let series =
-        series.map(|(name, rates, total, style)| (name, steady::rates(&rates, record.bucket_seconds), total, style));
+    let series = series.map(|(name, rates, total, style)| (name, steady::rates_of(record, &rates), total, style));
     let peak = |rates: &[f64]| rates.iter().copied().fold(0.0, f64::max);
     let drawn = series.iter().map(|(_, rates, ..)| &rates[..]);
     let max = chart::rate_axis_of(record, drawn.clone());

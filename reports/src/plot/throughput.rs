@@ -50,15 +50,11 @@ pub fn scene(record: &RunRecord) -> Scene {
         let mut pairs = line.rates.iter().zip(record.useful_throughput());
         pairs.all(|(rate, useful)| (rate - useful).abs() < 0.01)
     });
-    let smoothed = Vec::from_iter(
-        series
-            .iter()
-            .map(|line| steady::rates(line.rates, record.bucket_seconds)),
-    );
+    let smoothed = Vec::from_iter(series.iter().map(|line| steady::rates_of(record, line.rates)));
     for (line, rates) in series.iter_mut().zip(&smoothed) {
         line.rates = rates;
     }
-    let steady_work = steady::rates(record.useful_throughput(), record.bucket_seconds);
+    let steady_work = steady::rates_of(record, record.useful_throughput());
     let range = steady::range(&record.operations.useful_range, &steady_work, 1.0);
     let highest: Vec<f64> = range.iter().map(|(_, highest)| *highest).collect();
     let drawn = series.iter().map(|line| line.rates).chain([&highest[..]]);
@@ -89,6 +85,8 @@ pub fn scene(record: &RunRecord) -> Scene {
         .map(|(bucket, (lowest, highest))| (frame.at(middle(bucket), *lowest), frame.at(middle(bucket), *highest)));
     marks::range(&mut scene, pairs, RANGE);
     let mut y = frame.legend_top();
+    // A last bucket that the trial only began would look like an outage.
+    let whole_buckets = (record.sim_seconds / record.bucket_seconds + 0.1) as usize;
     let headline = record
         .details
         .figures
@@ -108,6 +106,7 @@ pub fn scene(record: &RunRecord) -> Scene {
         if max > 0.0 {
             let points = rates
                 .iter()
+                .take(whole_buckets.max(2))
                 .enumerate()
                 .map(|(bucket, rate)| frame.at(middle(bucket), *rate));
             scene.line(points.collect(), colour, width);
@@ -121,9 +120,9 @@ pub fn scene(record: &RunRecord) -> Scene {
             // A mean that includes the draining after the load would contradict the terminal.
             let mean = match headline.filter(|_| useful == Some(index)) {
                 Some(throughput) => format!("throughput {}", Figure::Throughput.show(throughput)),
-                None => format!("mean {}", rate(mean_while_active(rates))),
+                None => format!("mean {}", per_second(mean_while_active(rates))),
             };
-            let figures = format!("peak {}, {mean}", rate(peak));
+            let figures = format!("peak {}, {mean}", per_second(peak));
             scene.text(Text::new((left, y + 36.0), 13.0, QUIET, figures));
         }
         y += 60.0;
@@ -133,7 +132,12 @@ pub fn scene(record: &RunRecord) -> Scene {
     }
     if range.iter().any(|(lowest, highest)| lowest < highest) {
         y += 16.0;
-        scene.text(Text::new((LEGEND, y), SMALL, QUIET, "green band: unusual seconds"));
+        scene.text(Text::new(
+            (LEGEND, y),
+            SMALL,
+            QUIET,
+            "green: extremes of single seconds",
+        ));
     }
     if label_peak(&mut scene, &frame, record, drawn) {
         scene.text(Text::new((LEGEND, y + 16.0), SMALL, QUIET, CUT));
@@ -145,6 +149,15 @@ pub fn scene(record: &RunRecord) -> Scene {
         close_up_lines,
     );
     scene
+}
+
+/// A rate in the unit of the axis, unless it is too small to show in that.
+fn per_second(value: f64) -> String {
+    if (0.1..1.0).contains(&value) {
+        Figure::Throughput.show(value)
+    } else {
+        rate(value)
+    }
 }
 
 fn close_up_lines(close_up: &CloseUp) -> (Vec<close_ups::Line>, f64) {

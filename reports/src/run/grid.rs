@@ -133,7 +133,7 @@ impl<'a> Grid<'a> {
 
     /// The anomalies that any cell has. If a group cannot keep up, also how far it got.
     fn counts(&self) -> Vec<Count> {
-        let mut counts = Count::ANOMALIES.to_vec();
+        let mut counts = [Count::ANOMALIES, &[Count::Aborted, Count::DeadLettered]].concat();
         if self.rows.iter().any(|row| row.account().overload().is_some()) {
             counts.extend([Count::Processed, Count::Remaining]);
         }

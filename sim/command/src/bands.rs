@@ -171,9 +171,10 @@ impl Bands {
                 continue;
             }
             let set = (row.scenario.as_str(), &band.trials[..]);
+            let subject = format!("{} — {}", reports::outcome::Outcome::of_row(row), row.scenario);
             let title = match band.trials.len() as u64 {
-                drawn if drawn < row.trials => format!("{} — over {drawn} of {} seeds", row.scenario, row.trials),
-                drawn => format!("{} — over {drawn} seeds", row.scenario),
+                drawn if drawn < row.trials => format!("{subject}, over {drawn} of {} seeds", row.trials),
+                drawn => format!("{subject}, over {drawn} seeds"),
             };
             plot::bands("seeds", &title, &[set], &folder.join(relative_path(&row.scenario)))?;
             if let Some(name) = &band.compare {

@@ -119,6 +119,11 @@ const LABELS: &[(&str, &str, &str)] = &[
         "picture",
     ),
     (
+        "waiting",
+        "In the picture: the sends that have no ack yet, once a producer holds more than it sends in a second.",
+        "picture",
+    ),
+    (
         "retries in place",
         "In the picture: how often a worker failed at a record, and tried it again itself.",
         "picture",
@@ -273,6 +278,11 @@ const LABELS: &[(&str, &str, &str)] = &[
     (
         "no loss seen",
         "No loss was found, but Trial could not account for every record.",
+        "records",
+    ),
+    (
+        "sends waited",
+        "In an outcome: the longest outage of a topic, which no recovery from a fault covers.",
         "records",
     ),
     ("no records", "No record was acknowledged or processed.", "records"),

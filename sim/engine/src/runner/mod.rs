@@ -361,9 +361,16 @@ fn conclude(
         account: &details.account,
         is_cut_off: length.is_cut_off,
     };
+    let judgement = Judgement::without(scenario, seen, &verdict, |_| false);
+    let failed_check = judgement
+        .cause
+        .as_ref()
+        .and_then(outcome::Signature::check)
+        .filter(|_| !judgement.word.is_as_expected());
+    details.failed_check = failed_check.map(|check| check.words().unwrap_or(check.id()).to_owned());
     let mut outcome = Outcome {
         seed,
-        judgement: Judgement::without(scenario, seen, &verdict, |_| false),
+        judgement,
         verdict,
         findings: judged.findings,
         plan,
