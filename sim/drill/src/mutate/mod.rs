@@ -236,7 +236,11 @@ impl Search<'_, '_> {
             }
             mutants.push(own);
         }
-        for (base, (file, own)) in self.suite.iter().zip(&mutants).enumerate() {
+        // A variant is longer than the file that it includes, which is where a missing requirement belongs.
+        let mut bases = Vec::from_iter(0..self.suite.len());
+        bases.sort_by_key(|base| self.suite[*base].scenario.duration);
+        for &base in &bases {
+            let (file, own) = (&self.suite[base], &mutants[base]);
             for (mutant, run) in run_each(file, &rows.undecided(own), &self.seeds(file), self.trials) {
                 match run {
                     Ok(Run {
@@ -273,8 +277,6 @@ impl Search<'_, '_> {
             }
         }
         // Files with the same limits would give the same answer, so the shortest stands for them.
-        let mut bases = Vec::from_iter(0..self.suite.len());
-        bases.sort_by_key(|base| self.suite[*base].scenario.duration);
         let mut searched = Vec::new();
         for base in bases {
             let owners = Vec::from_iter(mutants[base].iter().map(|mutant| &mutant.owner));
