@@ -36,6 +36,11 @@ def test_readme(tmp_path: Path, environment: dict[str, str]) -> None:
     Reader(tmp_path, environment).follow("README.md")
 
 
+def test_the_stored_report_is_of_the_picture() -> None:
+    assert "(reports/examples/report.html)" in README
+    assert "lost, as expected" in (ROOT / "reports/examples/report.html").read_text()
+
+
 def test_play_offers_the_tour_outside_the_checkout(tmp_path: Path, environment: dict[str, str]) -> None:
     command = ["trial", "play", "--no-open"]
     with subprocess.Popen(command, cwd=tmp_path, env=environment, stdout=subprocess.PIPE, text=True) as server:
@@ -102,7 +107,9 @@ def test_no_recipe_scrolls_sideways() -> None:
 
 def test_the_readme_is_short() -> None:
     lines = README.splitlines()
-    assert len(lines) <= 150
+    assert len(lines) <= 130
+    code = [line for block in blocks("README.md") for line in block.text.splitlines()]
+    assert [line for line in code if len(line) > 90] == [], "these scroll sideways"
     assert [line for line in lines if len(line) > 120] == []
 
 
