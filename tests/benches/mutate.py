@@ -13,6 +13,7 @@ from typing import Any
 
 COUNTS = ["lost", "duplicated", "reordered", "skipped", "out_of_order", "failed", "repeated"]
 SEEDS = 200
+MUTATE = ["mutate", "--no-write", "--json"]
 # Harmless weakenings that are checked in each generated scenario.
 PER_SCENARIO = 5
 
@@ -86,9 +87,8 @@ def trial(binary: str, folder: str, *arguments: str) -> str:
     return done.stdout
 
 
-def harms(binary: str, folder: str, assignments: list[str]) -> set[str]:
-    """The harmed records and lasting outages in a whole drill, and the harmed records in the scenario's own fault."""
-    flags = [f"--set={assignment}" for assignment in assignments]
+def drill_harms(binary: str, folder: str, flags: list[str]) -> set[str]:
+    """The harmed records and the lasting outages in a whole drill."""
     trial(binary, folder, "drill", "--no-cures", "--all-topics", "--out=drill", *flags)
     found = set()
     for row in json.loads(Path(folder, "drill", "drill.json").read_text())["rows"]:
@@ -99,7 +99,13 @@ def harms(binary: str, folder: str, assignments: list[str]) -> set[str]:
             names += ["outage"] if "outage" in cell.get("harms", []) else []
             found |= {f"{name} in {row['kind']}" for name in names}
     # A drill tries this only with unclean elections. Lagging followers stop writes whatever that setting is.
-    found.discard("outage in lag-and-crash")
+    return found - {"outage in lag-and-crash"}
+
+
+def harms(binary: str, folder: str, assignments: list[str]) -> set[str]:
+    """The same, and the harmed records in the scenario's own fault."""
+    flags = [f"--set={assignment}" for assignment in assignments]
+    found = drill_harms(binary, folder, flags)
     trial(binary, folder, "run", f"--seeds=0..{SEEDS}", "--no-plots", "--no-keep", "--out=run", *flags)
     account = json.loads(Path(folder, "run", "summary.json").read_text())["scenarios"][0]["row"]["record_counts"]
     for counts_of_subject in [*account["topics"].values(), *account["groups"].values()]:
@@ -115,11 +121,15 @@ def check_harmless(binary: str, wanted: int, seed: int) -> bool:
         with tempfile.TemporaryDirectory() as folder:
             text = generated_scenario(choose)
             Path(folder, "scenario.toml").write_text(text)
-            rows: list[dict[str, Any]] = json.loads(trial(binary, folder, "mutate", "--no-write", "--json"))["weakenings"]
+            rows: list[dict[str, Any]] = json.loads(trial(binary, folder, *MUTATE))["weakenings"]
             harmless = [row for row in rows if row["result"] == "harmless"]
             before = harms(binary, folder, [])
             for row in choose.sample(harmless, min(len(harmless), PER_SCENARIO, wanted - checked)):
                 new = harms(binary, folder, row["set"]) - before
+                # A drill has one seed, and a harm that the original has in another is not new.
+                for other in range(1, 4):
+                    if new:
+                        new -= drill_harms(binary, folder, [f"--seed={other}"])
                 checked += 1
                 harmful += bool(new)
                 print(f"{row['name']}: {', '.join(sorted(new)) + text if new else 'no new harm'}", flush=True)

@@ -155,7 +155,11 @@ fn a_harm_is_found_whatever_hides_it(place: &Place) {
     let workers = "workers = [{ name = 'billing', topics = ['orders'], processing = '20ms' }]";
     let share = workers.replace(" }]", ", share = {} }]\ncluster.version = '4.4'");
     let burst = "producers = [{ name = 'shop', topic = 'orders', rate = 5, schedule = [{ at = '12s', rate = 0 }] }]";
+    let spare = workers.replace(" }]", ", count = 8 }]");
+    let one_in_sync = "topics = [{ name = 'orders' }]";
     for (parts, shard, owner, result) in [
+        ([one_in_sync, shop, &spare], 12, "billing", "missed"),
+        ([one_in_sync, shop, ""], 7, "orders", "not_forbidden"),
         (
             [orders, shop, "cluster.dedicated_controllers = 1"],
             8,

@@ -32,6 +32,8 @@ pub(super) enum Event {
     ReadersDown,
     /// A follower misses some records, and returns when the other replicas have crashed.
     StaleReplicaLeft,
+    /// A leader is shut down while a follower is down, as in a careless rolling restart.
+    TwoStopped,
 }
 
 impl Event {
@@ -41,12 +43,18 @@ impl Event {
             Event::AddedPartitions => "added-partitions",
             Event::ReadersDown => "consumers-down",
             Event::StaleReplicaLeft => "stale-replica",
+            Event::TwoStopped => "two-stopped",
         }
+    }
+
+    /// Whether it strikes one member of each group.
+    pub fn hits_a_member(self) -> bool {
+        matches!(self, Event::Failure(kind) if kind.hits_consumers())
     }
 
     /// Whether it strikes particular brokers.
     pub fn is_aimed(self) -> bool {
-        self == Event::StaleReplicaLeft
+        matches!(self, Event::StaleReplicaLeft | Event::TwoStopped)
             || matches!(self, Event::Failure(kind) if !matches!(kind, Kind::LostResponses | Kind::PowerLoss) && !kind.hits_consumers())
     }
 
@@ -56,6 +64,10 @@ impl Event {
             Event::Failure(kind) => kind,
             Event::AddedPartitions => return (add_partitions(scenario, start), "partitions are added".to_owned()),
             Event::ReadersDown => return (stop_readers(scenario, start), "consumers are down".to_owned()),
+            Event::TwoStopped => {
+                let title = format!("the {aim} is stopped while a follower is down");
+                return (stop_two_replicas(aim, start), title);
+            }
             Event::StaleReplicaLeft => {
                 let title = format!("the {aim} crashes, and only a stale replica is left");
                 return (leave_stale_replica(scenario, aim, start), title);
@@ -65,20 +77,28 @@ impl Event {
         if let Target::Zone(zone) = aim {
             failure.domain = Domain::zone(&scenario.cluster, zone);
         }
-        let mut nodes = aim.clone();
         let who = match aim {
-            Target::LeaderOf(topic, partition) if kind == Kind::TwoBrokers => {
-                nodes = Target::Several(vec![nodes, Target::FollowerOf(topic.clone(), *partition)]);
-                format!("the {aim} and a follower")
-            }
             _ if !self.is_aimed() => failure.target(),
             Target::LeaderOf(..) if kind.has_lagging_followers() => format!("followers lag, and the {aim}"),
             Target::LeaderOf(..) => format!("the {aim}"),
             _ => aim.to_string(),
         };
-        let script = Script::aimed(&failure, nodes, scenario, start, &BTreeSet::new());
+        let script = Script::aimed(&failure, aim.clone(), scenario, start, &BTreeSet::new());
         (script, format!("{who} {}", kind.verb()))
     }
+}
+
+/// A graceful stop hands the partitions over while the metadata quorum still has its majority.
+fn stop_two_replicas(leader: &Target, start: Duration) -> Script {
+    let mut script = Script {
+        faults: Vec::new(),
+        end: start,
+    };
+    if let Target::LeaderOf(topic, partition) = leader {
+        script.add(start, OUTLAST * 3, Stop(Target::FollowerOf(topic.clone(), *partition)));
+        script.add(start + OUTLAST / 2, OUTLAST * 2, Stop(leader.clone()));
+    }
+    script
 }
 
 fn leave_stale_replica(scenario: &Scenario, leader: &Target, start: Duration) -> Script {

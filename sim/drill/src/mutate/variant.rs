@@ -1,10 +1,11 @@
 //! The text of a scenario that includes a user's file, and adds a standard failure after that file's own faults.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::{PlannedFault, Target};
-use sim_scenario::scenario::{self, Keys, Scenario};
+use sim_scenario::scenario::{self, Keys, Scenario, Topic};
 use sim_scenario::toml_file::writer::{duration, text, texts};
 
 use super::event::{Event, STALE_METADATA};
@@ -60,13 +61,32 @@ impl Variant {
                 String::new()
             }
         };
+        let partitions_of = |topic: &Topic| {
+            let needed = if event.hits_a_member() {
+                most_members(original, &topic.name)
+            } else {
+                0
+            };
+            topic.partitions.max(needed)
+        };
+        for topic in original
+            .topics
+            .iter()
+            .filter(|topic| partitions_of(topic) > topic.partitions)
+        {
+            let keys = format!(
+                "partitions = {}    # so that the failing member has one\n",
+                partitions_of(topic)
+            );
+            body += &entry("topics", &topic.name, &keys);
+        }
         for producers in &original.producers {
             let mut keys = metadata_age("config", Duration::from_secs(1));
             let topics = original
                 .topics
                 .iter()
                 .filter(|topic| producers.topics.contains(&topic.name));
-            let partitions = topics.map(|topic| topic.partitions).max().unwrap_or(1);
+            let partitions = topics.map(partitions_of).max().unwrap_or(1);
             let enough = KEYS_PER_PARTITION * partitions;
             let has_few_keys = match producers.keys.distribution {
                 Keys::None => true,
@@ -74,7 +94,7 @@ impl Variant {
                 _ => false,
             };
             // Without keys, a slow producer sticks to one partition for minutes.
-            if event.is_aimed() && partitions > 1 && has_few_keys {
+            if (event.is_aimed() || event.hits_a_member()) && partitions > 1 && has_few_keys {
                 keys += &format!(
                     "keys = {{ distribution = \"uniform\", count = {enough} }}    # so that every partition gets records\n"
                 );
@@ -133,6 +153,17 @@ impl Variant {
         }
         head + &self.body
     }
+}
+
+/// The size of the largest consumer group that reads a topic.
+fn most_members(scenario: &Scenario, topic: &str) -> u32 {
+    let mut members: BTreeMap<&str, u32> = BTreeMap::new();
+    for workers in scenario.workers.iter().filter(|workers| !workers.is_share()) {
+        if workers.subscription().any(|name| name == topic) {
+            *members.entry(&workers.group).or_default() += workers.count;
+        }
+    }
+    members.into_values().max().unwrap_or(0)
 }
 
 /// Changes some keys of an entry of the included file.

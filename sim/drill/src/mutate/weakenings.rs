@@ -7,7 +7,7 @@ use sim_scenario::faults::Target;
 use sim_scenario::scenario::{CommitMode, Keys, Scenario, Topic, WorkerGroup, WorkerProgram};
 use sim_scenario::toml_file::libraries;
 
-use super::event::Event::{self, AddedPartitions, Failure, ReadersDown, StaleReplicaLeft};
+use super::event::Event::{self, AddedPartitions, Failure, ReadersDown, StaleReplicaLeft, TwoStopped};
 use crate::clients::ClientConfig;
 use crate::kind::Kind;
 use crate::results::Subject;
@@ -97,11 +97,7 @@ pub(super) const ALL: [Weakening; 19] = [
     },
     Weakening {
         name: "two-replicas",
-        events: &[
-            Failure(Kind::BrokerCrash),
-            Failure(Kind::DiskLoss),
-            Failure(Kind::TwoBrokers),
-        ],
+        events: &[Failure(Kind::BrokerCrash), Failure(Kind::DiskLoss), TwoStopped],
         edits: |scenario| topics(scenario, "", |topic| replicas(topic, 2)),
     },
     Weakening {
