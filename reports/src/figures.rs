@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::Anomalies;
 use crate::latency::{Distribution, Span};
-use crate::numbers::{counted, is_zero, rounded, time};
+use crate::numbers::{counted, is_zero, rounded, wait};
 
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
@@ -259,8 +259,7 @@ impl Figure {
         match self {
             Figure::Throughput => format!("{number}/s"),
             Figure::PeakLag => number,
-            Figure::Recovery if value >= 600.0 => time(value * 1e3),
-            Figure::Recovery => format!("{number} s"),
+            Figure::Recovery => wait(value),
         }
     }
 }

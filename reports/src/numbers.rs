@@ -62,6 +62,15 @@ pub fn time(ms: f64) -> String {
     }
 }
 
+/// A wait in seconds, or from ten minutes on in a larger unit: `13.5 s`, `2.5 h`.
+pub(crate) fn wait(seconds: f64) -> String {
+    if seconds >= 600.0 {
+        time(seconds * 1e3)
+    } else {
+        format!("{} s", rounded(seconds))
+    }
+}
+
 /// A time in the largest unit of which there is one. Baselines match measures by names that contain this text.
 #[must_use]
 pub fn time_in_largest_unit(ms: f64) -> String {

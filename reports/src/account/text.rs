@@ -3,8 +3,7 @@
 use core::cmp::Reverse;
 
 use super::{Account, Amount, Count, Group, Topic};
-use crate::figures::Figure;
-use crate::numbers::{counted, thousands};
+use crate::numbers::{counted, thousands, wait};
 use crate::table::{Cell, Table};
 
 /// How many topics or groups a sentence names.
@@ -175,7 +174,7 @@ impl Row for Topic {
     }
 
     fn figures(&self) -> Vec<Cell> {
-        let outage = self.longest_outage.map(|seconds| Figure::Recovery.show(seconds));
+        let outage = self.longest_outage.map(wait);
         vec![Cell::new(outage.as_deref().unwrap_or("unknown"))]
     }
 
@@ -205,7 +204,7 @@ impl Row for Group {
     }
 
     fn figures(&self) -> Vec<Cell> {
-        let recovery = match self.recovery.map(|seconds| Figure::Recovery.show(seconds)) {
+        let recovery = match self.recovery.map(wait) {
             _ if self.overloaded_trials > 0 => Cell::new("cannot keep up").bad_if(true),
             Some(time) if self.unrecovered_trials > 0 => Cell::new(format!("at least {time}")).bad_if(true),
             Some(time) => Cell::new(time),

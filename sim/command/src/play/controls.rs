@@ -13,6 +13,7 @@ use sim_scenario::faults::{Fault, PlannedFault, Target, target};
 use sim_scenario::scenario::{CommitMode, Scenario};
 use sim_scenario::toml_file::libraries::{title, with_defaults};
 
+use super::panel::{Control, Panel, in_order};
 use super::producers::{self, Stated};
 
 /// Further topics and clients are changed in the text.
@@ -39,6 +40,10 @@ pub(super) enum Change {
 }
 
 impl Change {
+    pub fn sets(&self, control: &Control) -> bool {
+        matches!(self, Change::Set { owner, label, .. } if *owner == control.owner && *label == control.label)
+    }
+
     /// Whether both set the same control.
     pub fn has_control_of(&self, other: &Change) -> bool {
         fn control(change: &Change) -> Option<(&str, &str)> {
@@ -59,34 +64,6 @@ pub(super) enum Action {
     Cut,
 }
 
-/// It is given the index of one of the `values`.
-type Edit = Box<dyn Fn(&mut Scenario, usize) -> Result<(), String>>;
-
-#[derive(Serialize)]
-pub(super) struct Control {
-    owner: String,
-    label: String,
-    pub value: String,
-    values: Vec<String>,
-    #[serde(skip)]
-    edit: Edit,
-}
-
-impl Control {
-    /// Whether `change` sets this control.
-    pub fn is_set_by(&self, change: &Change) -> bool {
-        matches!(change, Change::Set { owner, label, .. } if *owner == self.owner && *label == self.label)
-    }
-
-    /// Also offers the value that the control had `before`. The lists of both have the same order.
-    pub fn offer(&mut self, before: &Control) {
-        let index = before.values.iter().position(|value| *value == before.value);
-        if let Some(index) = index.filter(|_| !self.values.contains(&before.value)) {
-            self.values.insert(index.min(self.values.len()), before.value.clone());
-        }
-    }
-}
-
 pub(super) const NO_SUCH_SETTING: &str = "the scenario no longer has this setting";
 
 /// Makes a change, and returns the control that it set, as it was before. A control that is absent, or that has the
@@ -94,9 +71,7 @@ pub(super) const NO_SUCH_SETTING: &str = "the scenario no longer has this settin
 pub(super) fn apply(scenario: &mut Scenario, change: &Change, stated: &Stated) -> Result<Option<Control>, String> {
     match change {
         Change::Set { value, .. } => {
-            let control = of(scenario, stated)
-                .into_iter()
-                .find(|control| control.is_set_by(change));
+            let control = of(scenario, stated).into_iter().find(|control| change.sets(control));
             if let Some(control) = control.as_ref().filter(|control| control.value != *value) {
                 let index = control.values.iter().position(|known| known == value);
                 (control.edit)(scenario, index.ok_or(NO_SUCH_SETTING)?)?;
@@ -140,107 +115,25 @@ fn fault(action: Action, targets: &[String]) -> Result<Fault, String> {
     })
 }
 
-/// The controls so far, and the owner of those that are added next.
-#[derive(Default)]
-pub(super) struct Panel {
-    pub stated: Stated,
-    owner: String,
-    controls: Vec<Control>,
-}
-
-impl Panel {
-    /// `current` is offered too, if `values` lacks it.
-    pub fn try_add<T: Clone + PartialEq + 'static>(
-        &mut self,
-        label: &str,
-        (current, mut values): (T, Vec<T>),
-        show: impl Fn(&T) -> String,
-        edit: impl Fn(&mut Scenario, T) -> Result<(), String> + 'static,
-    ) {
-        let value = show(&current);
-        match values.iter_mut().find(|other| show(other) == value) {
-            Some(alike) => *alike = current,
-            None => values.insert(0, current),
-        }
-        self.controls.push(Control {
-            owner: self.owner.clone(),
-            label: label.to_owned(),
-            value,
-            values: values.iter().map(show).collect(),
-            edit: Box::new(move |scenario, index| edit(scenario, values[index].clone())),
-        });
-    }
-
-    pub fn add<T: Clone + PartialEq + 'static>(
-        &mut self,
-        label: &str,
-        values: (T, Vec<T>),
-        show: impl Fn(&T) -> String,
-        edit: impl Fn(&mut Scenario, T) + 'static,
-    ) {
-        self.try_add(label, values, show, move |scenario, value| {
-            edit(scenario, value);
-            Ok(())
-        });
-    }
-
-    fn number(
-        &mut self,
-        label: &str,
-        current: u32,
-        usual: impl IntoIterator<Item = u32>,
-        edit: impl Fn(&mut Scenario, u32) + 'static,
-    ) {
-        self.add(label, in_order(current, usual), u32::to_string, edit);
-    }
-
-    fn processing(&mut self, current: Duration, edit: impl Fn(&mut Scenario, Duration) + 'static) {
-        let usual = [0, 1, 2, 5, 10, 20, 50, 100, 500].map(Duration::from_millis);
-        self.add(
-            "time per record",
-            in_order(current, usual),
-            |time| show_duration(*time),
-            edit,
-        );
-    }
-
-    /// Another library brings its own defaults, and the page lists the settings that this drops.
-    pub fn library(&mut self, current: Library, edit: impl Fn(&mut Scenario, Library) + 'static) {
-        let show = |library: &Library| title(*library).to_owned();
-        self.add("library", (current, Library::ALL.to_vec()), show, edit);
-    }
-}
-
-/// The current value, and the values to offer with it among them.
-pub(super) fn in_order<T: Ord + Copy>(current: T, usual: impl IntoIterator<Item = T>) -> (T, Vec<T>) {
-    let mut values = Vec::from_iter(usual.into_iter().chain([current]));
-    values.sort_unstable();
-    values.dedup();
-    (current, values)
-}
-
 pub(super) fn of(scenario: &Scenario, stated: &Stated) -> Vec<Control> {
-    let mut panel = Panel {
-        stated: stated.clone(),
-        ..Panel::default()
-    };
-    type Fill = fn(&mut Panel, &Scenario, usize);
-    let kinds: [(&str, Vec<&String>, Fill); 4] = [
+    let mut panel = Panel::default();
+    type Fill<'a> = &'a dyn Fn(&mut Panel, &Scenario, usize);
+    let kinds: [(&str, Vec<&String>, Fill<'_>); 4] = [
         (
             "producer",
             scenario.producers.iter().map(|one| &one.name).collect(),
-            producers::add,
+            &|panel, scenario, index| producers::add(panel, scenario, index, stated),
         ),
-        ("topic", scenario.topics.iter().map(|one| &one.name).collect(), topic),
+        ("topic", scenario.topics.iter().map(|one| &one.name).collect(), &topic),
         (
             "workers",
             scenario.workers.iter().map(|one| &one.name).collect(),
-            workers,
+            &workers,
         ),
         (
             "consumer",
             scenario.consumers.iter().map(|one| &one.name).collect(),
-            consumers,
+            &consumers,
         ),
     ];
     for (kind, names, fill) in kinds {

@@ -6,7 +6,8 @@
 use serde::{Deserialize, Serialize};
 use sim_scenario::scenario::Scenario;
 
-use super::controls::{self, Change, Control, NO_SUCH_SETTING};
+use super::controls::{self, Change, NO_SUCH_SETTING};
+use super::panel::Control;
 use super::producers::Stated;
 use super::text::{self, Refusal, read};
 
@@ -59,7 +60,7 @@ impl History {
             let Change::Set { value, .. } = change else {
                 return Ok((history, replayed));
             };
-            let has_value = |control: &Control| control.is_set_by(change) && control.value == *value;
+            let has_value = |control: &Control| change.sets(control) && control.value == *value;
             match controls::of(&replayed.case, &history.stated).iter().any(has_value) {
                 true => Ok((history, replayed)),
                 false => Err(NO_SUCH_SETTING.to_owned()),
@@ -133,7 +134,7 @@ impl Draft {
         };
         let mut controls = controls::of(&scenario.case(seed), &history.stated);
         for control in &mut controls {
-            let last = history.changes.iter().rposition(|change| control.is_set_by(change));
+            let last = history.changes.iter().rposition(|change| change.sets(control));
             if let Some(before) = last.and_then(|index| replayed.controls[index].as_ref()) {
                 control.offer(before);
             }

@@ -5,6 +5,7 @@
 
 mod controls;
 mod history;
+mod panel;
 mod producers;
 mod server;
 mod text;

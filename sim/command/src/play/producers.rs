@@ -10,7 +10,7 @@ use sim_scenario::toml_file::interpret::{Meaning, interpret};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries::{self, title, with_defaults};
 
-use super::controls::{Panel, in_order};
+use super::panel::{Panel, in_order};
 
 type Setter<T> = fn(&mut ProducerConfig, T);
 type Copier = fn(&mut ProducerConfig, &ProducerConfig);
@@ -74,10 +74,10 @@ fn settings(name: &str, value: &toml::Value) -> Vec<(String, String)> {
     }
 }
 
-pub(super) fn add(panel: &mut Panel, scenario: &Scenario, index: usize) {
+pub(super) fn add(panel: &mut Panel, scenario: &Scenario, index: usize, stated: &Stated) {
     let group = &scenario.producers[index];
     let config = &group.config;
-    let stated = panel.stated.keys_of(&group.name);
+    let stated = stated.keys_of(&group.name);
     panel.library(config.trial_client, move |scenario, library| {
         let of_java = ProducerConfig::of(scenario.cluster.config.version);
         let config = &mut scenario.producers[index].config;

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 
 use reports::escape::terminal;
 
-use super::hints::missing_path;
 use super::sources::Sources;
+use crate::Embedded;
 
 /// The error of loading a scenario. All variants but [`ScenarioError::NothingThere`] are usage errors.
 #[derive(Debug, thiserror::Error)]
@@ -199,4 +199,22 @@ pub fn render_problems(sources: &Sources, problems: &[Problem], severity: Severi
         ));
     }
     rendered
+}
+
+/// The hint for a path that does not exist.
+fn missing_path(path: &str) -> String {
+    let wanted = path.trim_matches('/').trim_end_matches(".toml");
+    let shipped = inventory::iter::<Embedded>().flat_map(|embedded| embedded.0);
+    let built_in = shipped.map(|(name, _)| *name).find_map(|name| {
+        let (folder, file) = name.split_once('/')?;
+        let whole = Some(name).filter(|_| name == wanted || file == wanted);
+        whole.or(Some(folder).filter(|_| folder == path.trim_end_matches('/')))
+    });
+    match built_in {
+        Some(name) => format!("did you mean the built-in `shipped:{name}`?"),
+        None if std::path::Path::new(path).extension().is_none() && !path.ends_with('/') && !path.is_empty() => {
+            format!("give a folder of scenarios, or a file with its extension, such as `{path}.toml`")
+        }
+        None => "give a scenario file, or a folder of them such as `scenarios`".to_owned(),
+    }
 }

@@ -1,13 +1,11 @@
-//! Hints for a key that its table does not have, for text that is not TOML, and for a path that does not exist.
+//! Hints for a key that its table does not have, and for text that is not TOML.
 
 use core::ops::Range;
-use std::path::Path;
 
 use toml::de::DeValue;
 
 use super::error::Problem;
 use super::keys::{Key, Rule, Section, one_of};
-use crate::Embedded;
 use crate::nearest::nearest;
 
 /// A hint that would offer more alternatives than this is no better than the list of known keys.
@@ -196,22 +194,4 @@ pub(crate) fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
         _ => None,
     };
     Problem { message, span, hint }
-}
-
-/// The hint for a path that does not exist.
-pub(super) fn missing_path(path: &str) -> String {
-    let wanted = path.trim_matches('/').trim_end_matches(".toml");
-    let shipped = inventory::iter::<Embedded>().flat_map(|embedded| embedded.0);
-    let built_in = shipped.map(|(name, _)| *name).find_map(|name| {
-        let (folder, file) = name.split_once('/')?;
-        let whole = Some(name).filter(|_| name == wanted || file == wanted);
-        whole.or(Some(folder).filter(|_| folder == path.trim_end_matches('/')))
-    });
-    match built_in {
-        Some(name) => format!("did you mean the built-in `shipped:{name}`?"),
-        None if Path::new(path).extension().is_none() && !path.ends_with('/') && !path.is_empty() => {
-            format!("give a folder of scenarios, or a file with its extension, such as `{path}.toml`")
-        }
-        None => "give a scenario file, or a folder of them such as `scenarios`".to_owned(),
-    }
 }

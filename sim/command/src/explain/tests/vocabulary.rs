@@ -41,7 +41,6 @@ fn literals(file: &str, start: &str, end: &str) -> Vec<String> {
 fn every_label_of_a_table_is_explained() {
     let public = (Word::ALL.iter().map(|(word, _)| word.as_str()))
         .chain(Count::ALL.iter().map(|count| count.name()))
-        .chain(reports::account::Cause::ALL.iter().map(|(cause, _)| cause.text()))
         .chain(Change::HEAD)
         .chain(sim_drill::Kind::names());
     let private = PRIVATE_TABLES
@@ -55,6 +54,14 @@ fn every_label_of_a_table_is_explained() {
     };
     let labels = public.map(str::to_owned).chain(private);
     assert_eq!(Vec::from_iter(labels.filter(|label| !is_explained(label))), [""; 0]);
+}
+
+#[test]
+fn every_cause_is_explained() {
+    for (cause, meaning) in reports::account::Cause::ALL {
+        let text = explanation(cause.text()).unwrap();
+        assert!(text.contains(meaning), "{text}");
+    }
 }
 
 #[test]
