@@ -9,7 +9,6 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from typing import Any
 
 COUNTS = ["lost", "duplicated", "reordered", "skipped", "out_of_order", "failed", "repeated"]
 SEEDS = 200
@@ -121,7 +120,7 @@ def check_harmless(binary: str, wanted: int, seed: int) -> bool:
         with tempfile.TemporaryDirectory() as folder:
             text = generated_scenario(choose)
             Path(folder, "scenario.toml").write_text(text)
-            rows: list[dict[str, Any]] = json.loads(trial(binary, folder, *MUTATE))["weakenings"]
+            rows = json.loads(trial(binary, folder, *MUTATE))["weakenings"]
             harmless = [row for row in rows if row["result"] == "harmless"]
             before = harms(binary, folder, [])
             for row in choose.sample(harmless, min(len(harmless), PER_SCENARIO, wanted - checked)):

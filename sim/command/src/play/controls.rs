@@ -11,9 +11,9 @@ use sim_scenario::faults::partition::Partition;
 use sim_scenario::faults::pause::Pause;
 use sim_scenario::faults::{Fault, PlannedFault, Target, target};
 use sim_scenario::scenario::{CommitMode, Scenario};
-use sim_scenario::toml_file::libraries::{title, with_defaults};
+use sim_scenario::toml_file::libraries::with_defaults;
 
-use super::panel::{Control, Panel, in_order};
+use super::panel::{Control, Panel};
 use super::producers::{self, Stated};
 
 /// Further topics and clients are changed in the text.
