@@ -8,7 +8,7 @@ use sim_scenario::toml_file::kafka_keys::Kind;
 use crate::compose::OVERRIDES;
 use crate::message::{Message, some_of};
 use crate::source::{Found, Source, stem};
-use crate::{describe, properties, syntax};
+use crate::{describe, logged, properties, syntax};
 
 /// The extensions of the files that are worth opening. An empty one stands for none.
 pub const EXTENSIONS: [&str; 11] = [
@@ -121,6 +121,18 @@ fn use_of(source: &Source) -> Use {
     }
     if matches!(extension.as_str(), "properties" | "conf" | "config") && has_setting(source) {
         return Use::Read;
+    }
+    match logged::count(&text) {
+        0 => {}
+        1 => return Use::Read,
+        _ => return Use::Unreadable,
+    }
+    // The output of a tool, with something before each line.
+    if ["CURRENT-OFFSET", "PartitionCount:", "sensitive=false"]
+        .iter()
+        .any(|word| text.contains(word))
+    {
+        return Use::Unreadable;
     }
     let letters = text.to_lowercase().replace(['.', '_', '-'], "");
     let has_settings = extension != "json" && TELLING.iter().any(|word| letters.contains(word));

@@ -8,7 +8,7 @@ use super::properties::Property;
 use super::source::{Found, Options, Settings, Source, stem};
 use super::variables::Variables;
 use super::yaml::Node;
-use super::{compose, describe, folders, owner, properties, spring, strimzi, syntax, variables, zookeeper};
+use super::{compose, describe, folders, logged, owner, properties, spring, strimzi, syntax, variables, zookeeper};
 
 /// The most nodes, topics and clients of an import.
 const MAX_SETTINGS: usize = 1_000;
@@ -75,6 +75,9 @@ impl<'a> Sorted<'a> {
         if let Some(output) = describe::output(&text) {
             self.outputs.push((source, output));
             return Ok(());
+        }
+        if logged::count(&text) > 0 {
+            return plain(source, logged::parse(path, &text)?, &mut self.found);
         }
         check_not_failed(source, &text)?;
         if bytes.len() > MAX_BYTES {

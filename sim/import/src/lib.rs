@@ -28,6 +28,7 @@ mod folders;
 mod formats;
 mod library;
 mod listeners;
+mod logged;
 mod message;
 pub mod named;
 mod owner;

@@ -40,6 +40,9 @@ pub(crate) fn is_blank(text: &str) -> bool {
 pub(crate) fn foreign(path: &str, text: &str) -> Option<&'static str> {
     let first = lines(text).next().unwrap_or_default().trim_start();
     let is_section = |line: &str| line.starts_with('[') && line.ends_with(']') && !line.contains(['{', '"', ',']);
+    // A shell's prompt and a line of a log start with a bracket too.
+    let items = first.strip_prefix('[').map(str::trim_start);
+    let is_array = items.is_some_and(|items| items.is_empty() || items.starts_with(['{', '[', '"']));
     Some(match extension(path).as_str() {
         "yml" | "yaml" => return None,
         "json" => "JSON",
@@ -48,7 +51,7 @@ pub(crate) fn foreign(path: &str, text: &str) -> Option<&'static str> {
         "java" | "kt" | "scala" | "py" | "js" | "ts" | "go" | "rs" | "cs" | "rb" | "gradle" => "source code",
         _ if first.starts_with('<') => "XML",
         _ if is_section(first) => "INI or TOML",
-        _ if first.starts_with(['{', '[']) && !first.starts_with("{{") => "JSON",
+        _ if first.starts_with('{') && !first.starts_with("{{") || is_array => "JSON",
         "properties" => return None,
         _ if lines(text).any(|line| line.starts_with("FROM ")) => "a Dockerfile",
         _ if is_yaml(path, text) || is_variables(path, text) => return None,

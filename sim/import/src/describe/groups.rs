@@ -86,7 +86,10 @@ pub(super) fn read<'a>(
     if let Some(header) = first_header.filter(|_| !has_rows) {
         return Err(header.message("this table has no rows", COPY_AGAIN));
     }
-    table.map_or(Ok(()), |table| table.check_end(description, &rebalancing))
+    if let Some(table) = table {
+        found.left_out.extend(table.missing_rows(description, &rebalancing));
+    }
+    Ok(())
 }
 
 #[derive(Clone, Copy)]
@@ -158,23 +161,21 @@ impl<'a> Table<'a> {
         }))
     }
 
-    /// A stable group has a row for each partition of a topic that it reads. So a file's last table shows a cut.
-    fn check_end(&self, description: &Description<'_>, rebalancing: &BTreeSet<&str>) -> Result<(), Message> {
-        let Some(group) = self.last_group.filter(|group| !rebalancing.contains(group)) else {
-            return Ok(());
-        };
-        for (name, (partitions, is_assigned)) in &self.last_topics {
+    /// Kafka prints only the partitions that are assigned or have an offset. A file's last table may also have been cut.
+    fn missing_rows(&self, description: &Description<'_>, rebalancing: &BTreeSet<&str>) -> Option<Message> {
+        let group = self.last_group.filter(|group| !rebalancing.contains(group))?;
+        self.last_topics.iter().find_map(|(name, (partitions, is_assigned))| {
             let topic = &description.topics[name];
-            if *is_assigned && !topic.replicas.is_empty() && partitions.len() < topic.partitions as usize {
-                let text = format!(
-                    "the table of {group} ends after {} of the {} partitions of `{name}`",
-                    partitions.len(),
-                    topic.partitions
-                );
-                return Err(self.last_row.message(text, COPY_AGAIN));
-            }
-        }
-        Ok(())
+            let missing = (0..topic.partitions).find(|partition| !partitions.contains(partition))?;
+            let text = format!(
+                "nobody in {group} reads {name}/{missing}: its table has {} of the {} partitions",
+                partitions.len(),
+                topic.partitions
+            );
+            let hint =
+                "restart the group if it has missed added partitions; if the file was cut, save the output again";
+            (*is_assigned && !topic.replicas.is_empty()).then(|| self.last_row.message(text, hint))
+        })
     }
 
     fn index(&self, column: &str) -> Option<usize> {

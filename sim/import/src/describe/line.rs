@@ -30,10 +30,25 @@ pub(super) fn lines<'a>(path: &'a str, text: &'a str) -> impl Iterator<Item = Li
     // Concatenated files have a byte order mark in the middle.
     let is_margin = |letter: char| letter.is_whitespace() || matches!(letter, '>' | '`' | '\u{feff}');
     (1..)
-        .zip(text.lines().map(move |text| text.trim_matches(is_margin)))
+        .zip(
+            text.lines()
+                .map(move |text| without_timestamp(text.trim_matches(is_margin)).trim_matches(is_margin)),
+        )
         .filter(|(_, text)| !text.starts_with('#'))
         .flat_map(move |(number, text)| split_joined(text).map(|text| Line { path, number, text }))
         .filter(|line| !line.text.is_empty())
+}
+
+/// CI systems and `kubectl logs --timestamps` put a time such as `2027-01-04T10:15:00.123Z` before each line.
+fn without_timestamp(text: &str) -> &str {
+    let (word, rest) = text.split_once([' ', '\t']).unwrap_or((text, ""));
+    let is_time = word.len() >= 20
+        && word.as_bytes()[4] == b'-'
+        && word.as_bytes()[10] == b'T'
+        && word
+            .chars()
+            .all(|letter| letter.is_ascii_digit() || "-+:.TZ".contains(letter));
+    if is_time { rest } else { text }
 }
 
 /// Kafka 3.9 prints no newline after a table of offsets, so the next output may start on the line of its last row.

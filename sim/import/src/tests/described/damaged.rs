@@ -120,11 +120,6 @@ fn a_cut_between_lines_is_refused_where_the_counts_reveal_it() {
     let header = GROUPS.lines().position(|line| line.starts_with("GROUP")).unwrap() + 1;
     for (name, text, expected) in [
         ("groups.txt", first_lines(GROUPS, header), "this table has no rows"),
-        (
-            "groups.txt",
-            first_lines(GROUPS, header + 8),
-            "the table of billing ends after",
-        ),
         ("brokers.txt", first_lines(BROKERS, 1), "this list is truncated"),
         ("brokers.txt", first_lines(BROKERS, 200), "this list is truncated"),
         (
@@ -168,4 +163,29 @@ fn output_that_may_be_partial_on_purpose_is_not_checked() {
             "{unchecked:?}"
         );
     }
+}
+
+#[test]
+fn a_group_without_a_row_for_a_partition_is_imported_but_not_checked() {
+    let header = GROUPS.lines().position(|line| line.starts_with("GROUP")).unwrap() + 1;
+    let not_checked = |groups: &str| {
+        let mut files = Vec::from_iter(SHOP.into_iter().filter(|(name, _)| *name != "groups.txt"));
+        files.push(("groups.txt", groups));
+        imported(&files).1.described.not_checked.join("\n")
+    };
+    assert!(not_checked(&first_lines(GROUPS, header + 8)).contains("nobody in billing reads"));
+    assert!(!not_checked(GROUPS).contains("nobody"));
+}
+
+#[test]
+fn the_timestamps_of_a_ci_log_change_nothing() {
+    let stamp = |text: &str| {
+        String::from_iter(
+            text.lines()
+                .map(|line| format!("2027-01-04T10:15:00.1234567Z {line}\n")),
+        )
+    };
+    let stamped = SHOP.map(|(name, text)| (name, stamp(text)));
+    let files = Vec::from_iter(stamped.iter().map(|(name, text)| (*name, text.as_str())));
+    assert_eq!(imported(&files).1, imported(&SHOP).1);
 }
