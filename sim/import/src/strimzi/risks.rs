@@ -5,6 +5,7 @@ use crate::source::Source;
 use crate::yaml::Node;
 
 const ANTI_AFFINITY: &str = "affinity.podAntiAffinity";
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 
 pub(super) fn of(documents: &[(&Source, Node)]) -> Vec<String> {
     let of_kind = |kind| {
@@ -14,10 +15,12 @@ pub(super) fn of(documents: &[(&Source, Node)]) -> Vec<String> {
     let kafka = of_kind("Kafka").next();
     let inherited = kafka.and_then(|kafka| kafka.get("spec.kafka.template"));
     let name_of = |resource: &Node| resource.text_at("metadata.name").unwrap_or("the cluster").to_owned();
-    // Each has its name, its `spec`, and its template. A pool's template replaces that of the `Kafka` resource.
+    // Each has its name, its `spec`, and the template of its pods. Since Strimzi 0.49, a pool's template replaces only
+    // the properties that it sets.
     let mut node_sets = Vec::new();
     for pool in of_kind("KafkaNodePool") {
-        let template = pool.get("spec.template").or(inherited);
+        let own = pool.get("spec.template");
+        let template = own.filter(|own| own.get("pod").is_some()).or(inherited).or(own);
         node_sets.extend(pool.get("spec").map(|spec| (name_of(pool), spec, template)));
     }
     if let Some(kafka) = kafka {
@@ -34,6 +37,7 @@ pub(super) fn of(documents: &[(&Source, Node)]) -> Vec<String> {
         let pod = template.and_then(|template| template.get("pod"));
         if is_known && number(spec, "replicas") > 1 && !pod.is_some_and(is_spread) {
             let why = match pod.and_then(|pod| pod.get(ANTI_AFFINITY)) {
+                Some(affinity) if affinity.get(REQUIRED).is_some() => "their anti-affinity avoids only other pods",
                 Some(_) => "their anti-affinity is only preferred",
                 None => "they have no anti-affinity",
             };
@@ -60,13 +64,43 @@ pub(super) fn of(documents: &[(&Source, Node)]) -> Vec<String> {
 
 /// Whether Kubernetes leaves a pod pending rather than put it beside another.
 fn is_spread(pod: &Node) -> bool {
-    let required = pod.get(&format!(
-        "{ANTI_AFFINITY}.requiredDuringSchedulingIgnoredDuringExecution"
-    ));
+    let required = pod.get(&format!("{ANTI_AFFINITY}.{REQUIRED}"));
     let mut constraints = pod.get("topologySpreadConstraints").into_iter().flat_map(Node::items);
-    required.is_some_and(|terms| !terms.items().is_empty())
+    required.is_some_and(|terms| terms.items().iter().any(|term| selects_own_pods(term, pod)))
         || constraints.any(|constraint| {
             constraint.text_at("whenUnsatisfiable") == Some("DoNotSchedule") && number(constraint, "maxSkew") <= 1
+        })
+}
+
+/// Whether a term names only labels that Strimzi or the template gives to these pods. Without a selector it matches none.
+fn selects_own_pods(term: &Node, pod: &Node) -> bool {
+    let Some(selector) = term.get("labelSelector") else {
+        return false;
+    };
+    let own = pod.get("metadata.labels").map_or(&[][..], Node::entries);
+    let is_own = |key: &str, value: &str| match key {
+        "strimzi.io/kind" => value == "Kafka",
+        "app.kubernetes.io/name" => matches!(value, "kafka" | "zookeeper"),
+        "app.kubernetes.io/part-of" | "app.kubernetes.io/managed-by" => value.starts_with("strimzi-"),
+        "app.kubernetes.io/instance" => true,
+        _ if key.starts_with("strimzi.io/") => true,
+        _ => own.iter().any(|(name, text)| name == key && text.text() == Some(value)),
+    };
+    let mut labels = selector.get("matchLabels").into_iter().flat_map(Node::entries);
+    let mut expressions = selector.get("matchExpressions").into_iter().flat_map(Node::items);
+    labels.all(|(key, value)| is_own(key, value.text().unwrap_or_default()))
+        && expressions.all(|expression| {
+            let key = expression.text_at("key").unwrap_or_default();
+            let mut values = expression
+                .get("values")
+                .into_iter()
+                .flat_map(Node::items)
+                .filter_map(Node::text);
+            match expression.text_at("operator") {
+                Some("In") => values.any(|value| is_own(key, value)),
+                Some("Exists") => key.starts_with("strimzi.io/") || own.iter().any(|(name, _)| name == key),
+                _ => !values.any(|value| is_own(key, value)),
+            }
         })
 }
 

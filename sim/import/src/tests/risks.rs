@@ -75,7 +75,8 @@ fn compose_shows_what_stays_down_and_what_has_one_replica() {
 fn strimzi_shows_pods_that_may_fail_together() {
     let kafka = |keys: &str| format!("kind: Kafka\nspec: {{ kafka: {{ replicas: 3, {keys} }} }}\n");
     let affinity = |strength: &str| {
-        let terms = format!("{strength}DuringSchedulingIgnoredDuringExecution: [{{ topologyKey: host }}]");
+        let term = "topologyKey: host, labelSelector: { matchLabels: { strimzi.io/cluster: shop } }";
+        let terms = format!("{strength}DuringSchedulingIgnoredDuringExecution: [{{ {term} }}]");
         format!("template: {{ pod: {{ affinity: {{ podAntiAffinity: {{ {terms} }} }} }} }}")
     };
     let spread = |otherwise: &str| {
@@ -85,6 +86,11 @@ fn strimzi_shows_pods_that_may_fail_together() {
     let claim = |deletes: bool| format!("storage: {{ type: persistent-claim, deleteClaim: {deletes} }}");
     for (words, weak, sound) in [
         ("only preferred", affinity("preferred"), affinity("required")),
+        (
+            "only other pods",
+            affinity("required").replace("strimzi.io/cluster", "app"),
+            affinity("required"),
+        ),
         ("no anti-affinity", spread("ScheduleAnyway"), spread("DoNotSchedule")),
         (
             "no anti-affinity",
@@ -102,6 +108,8 @@ fn strimzi_shows_pods_that_may_fail_together() {
     };
     let (replacing, inheriting) = (with_pool("template: { pod: {} }"), with_pool("resources: {}"));
     assert_only_weak_has("no anti-affinity", "k.yaml", &replacing, &inheriting);
+    let merging = with_pool("template: { persistentVolumeClaim: {} }");
+    assert_only_weak_has("no anti-affinity", "k.yaml", &replacing, &merging);
 }
 
 #[test]
