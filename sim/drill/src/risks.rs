@@ -1,6 +1,6 @@
 //! Weaknesses of an imported cluster that no trial shows, because the file has no topic or client that they would harm.
 
-use reports::numbers::size;
+use reports::numbers::{counted, size};
 use sim_scenario::scenario::{Cluster, Scenario};
 
 use crate::disks::Forecast;
@@ -14,7 +14,11 @@ pub(crate) fn of(file: &Scenario) -> Vec<String> {
             risks.extend(of_defaults(&file.cluster));
             risks.extend(of_transaction_log(&file.cluster));
             risks.extend(of_racks(file));
+        } else if file.cluster.config.transaction_state_log_replication_factor > 1 {
+            risks.extend(of_transaction_log(&file.cluster));
         }
+        risks.extend(of_single_controller(&file.cluster));
+        risks.extend(of_endless_retention(file));
         risks.extend(of_retention(file));
         risks.extend(of_disks(file));
     }
@@ -44,9 +48,9 @@ fn of_transaction_log(cluster: &Cluster) -> Option<String> {
     let min_isr = cluster.config.transaction_state_log_min_isr;
     let setting = format!("transaction.state.log.replication.factor={factor}");
     if factor > cluster.brokers {
-        let brokers = cluster.brokers;
+        let brokers = counted(cluster.brokers.into(), "broker");
         Some(format!(
-            "no transaction can begin, since {setting} exceeds the {brokers} brokers"
+            "no transaction can begin, since {setting} exceeds the {brokers}"
         ))
     } else if factor == 1 {
         Some(format!(
@@ -59,6 +63,33 @@ fn of_transaction_log(cluster: &Cluster) -> Option<String> {
     } else {
         None
     }
+}
+
+/// No trial takes the disk of the only voter, since no cluster would be left to judge. A single broker has other rows.
+fn of_single_controller(cluster: &Cluster) -> Option<String> {
+    let voters = if cluster.dedicated_controllers > 0 {
+        cluster.dedicated_controllers
+    } else {
+        cluster.combined_controllers
+    };
+    let risk = "one controller has the only copy of the metadata, so the loss of its disk ends the cluster; run three";
+    (voters == 1 && cluster.brokers + cluster.dedicated_controllers > 1).then(|| risk.to_owned())
+}
+
+fn of_endless_retention(file: &Scenario) -> Option<String> {
+    let endless = file.topics.iter().filter(|topic| {
+        let config = &topic.config;
+        !config.cleanup_policy.compacts()
+            && config.retention_ms.get().is_none()
+            && config.retention_bytes.get().is_none()
+    });
+    let names = Vec::from_iter(endless.map(|topic| topic.name.clone()));
+    (!names.is_empty()).then(|| {
+        format!(
+            "with retention.ms=-1 and no retention.bytes, a disk of any size fills in the end, in {}",
+            abridged(names)
+        )
+    })
 }
 
 fn of_racks(file: &Scenario) -> Option<String> {
@@ -157,6 +188,32 @@ mod tests {
                 "'transaction.state.log.replication.factor' = {factor}\n'transaction.state.log.min.isr' = {min_isr}"
             );
             assert_only(&risks(ZONES, &config, "", ""), words);
+        }
+    }
+
+    #[test]
+    fn one_broker_cannot_hold_the_default_transaction_log() {
+        let single = |config: &str| {
+            of(&scenario(&format!(
+                "assumed = ['x']\ncluster = {{ brokers = 1, config = {{ {config} }} }}"
+            )))
+        };
+        assert_only(&single(""), "no transaction can begin");
+        assert_eq!(single("'transaction.state.log.replication.factor' = 1"), [""; 0]);
+    }
+
+    #[test]
+    fn a_single_controller_has_the_only_copy_of_the_metadata() {
+        let with = |count: u32| risks(&format!("{ZONES}\ndedicated_controllers = {count}"), "", "", "");
+        assert_only(&with(1), "one controller");
+        assert_eq!(with(3), [""; 0]);
+    }
+
+    #[test]
+    fn a_topic_that_is_never_deleted_or_compacted_fills_any_disk() {
+        assert_only(&risks(ZONES, "", "'retention.ms' = -1", ""), "any size");
+        for limit in ["'cleanup.policy' = 'compact'", "'retention.bytes' = 1073741824"] {
+            assert_eq!(risks(ZONES, "", &format!("'retention.ms' = -1, {limit}"), ""), [""; 0]);
         }
     }
 
