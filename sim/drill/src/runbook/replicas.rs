@@ -134,10 +134,15 @@ impl Steps<'_> {
             );
         }
         let topics = Vec::from_iter(placements.iter().map(|(topic, _)| (*topic).to_owned()));
+        let [pause, resume] = self.pause_topics(&topics).unwrap_or_default();
+        if !pause.is_empty() {
+            step.say("The topics' resources are paused meanwhile, or the Topic Operator would remove the throttle.");
+        }
+        let while_paused = |commands: &[String]| [&pause, commands, &resume].concat();
         let topics = self.array("topics", &topics);
         // This also finds partitions that were added since the description, which no plan has.
         let check = format!("have_in_sync {factor} \"${{topics[@]}}\"");
-        step.run_tools(&[in_batches(&execute("$plan", "$undo")), topics, check]);
+        step.run_tools(&while_paused(&[in_batches(&execute("$plan", "$undo")), topics, check]));
 
         let loss = if factor > from_factor {
             " That deletes the added replicas."
@@ -148,7 +153,10 @@ impl Steps<'_> {
             "This cancels what still runs, and moves the replicas back.{loss}"
         ));
         let cancel = reassign_tool("--cancel --preserve-throttles", "$plan");
-        step.run_tools(&[in_batches(&[cancel]), in_batches(&execute("$undo", "$plan"))]);
+        step.run_tools(&while_paused(&[
+            in_batches(&[cancel]),
+            in_batches(&execute("$undo", "$plan")),
+        ]));
     }
 
     fn ask_for_description(&mut self, step: &mut Step, topics: &[&str], factor: u32) {

@@ -72,6 +72,28 @@ impl Steps<'_> {
         );
     }
 
+    /// The commands that pause the resources of these topics, and those that resume them, if there are any. Without
+    /// Cruise Control, the Topic Operator would delete a move's throttle from a topic within two minutes.
+    pub(super) fn pause_topics(&mut self, topics: &[String]) -> Option<[Vec<String>; 2]> {
+        let strimzi = self
+            .present
+            .strimzi
+            .as_ref()
+            .filter(|strimzi| !strimzi.cruise_control)?;
+        let resources = topics.iter().filter_map(|topic| strimzi.topics.get(topic));
+        let resources = Vec::from_iter(resources.map(|name| format!("kafkatopic/{name}")));
+        if resources.is_empty() {
+            return None;
+        }
+        let array = self.array("resources", &resources);
+        let annotate = format!("{KUBECTL} annotate --overwrite \"${{resources[@]}}\" strimzi.io/pause-reconciliation");
+        let wait = format!("{KUBECTL} wait \"${{resources[@]}}\" --for=condition=ReconciliationPaused --timeout=5m");
+        Some([
+            vec![array, format!("{annotate}=true"), wait],
+            vec![format!("{annotate}-")],
+        ])
+    }
+
     /// Makes the resources agree with what Kafka's tools have done.
     pub(super) fn declare_replicas(&mut self, cures: &Cures, topics: &[&str], from_factor: u32, factor: u32) {
         let topics = Vec::from_iter(topics.iter().copied().filter(|topic| self.has_resource(topic)));
@@ -174,7 +196,8 @@ impl Steps<'_> {
         let mut step = self.begin("Spread the replicas with Cruise Control".to_owned(), &cures);
         // New brokers get replicas only under the default goals, which include the racks.
         let spec = if changes.provisions.is_empty() {
-            json!({ "goals": ["RackAwareGoal"], "skipHardGoalCheck": true })
+            // Cruise Control refuses `RackAwareGoal` if any topic has more replicas than there are racks.
+            json!({ "goals": ["RackAwareDistributionGoal"], "skipHardGoalCheck": true })
         } else {
             json!({})
         };

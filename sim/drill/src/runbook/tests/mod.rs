@@ -192,7 +192,14 @@ fn strimzi_restarts_no_broker_for_cruise_control() {
             "Set `min.insync.replicas=2` on `audit`"
         ]
     );
-    assert!(runbook(&without).page.contains("kafka-reassign-partitions.sh"));
+    let page = runbook(&without).page;
+    let order = [
+        "pause-reconciliation=true",
+        "--execute --throttle",
+        "pause-reconciliation-",
+    ];
+    assert!(order.map(|command| page.find(command).unwrap()).is_sorted(), "{page}");
+    assert!(page.contains("kafka-reassign-partitions.sh"));
     let with = runbook(&under_strimzi(weak(), &["audit"], true));
     assert!(!with.page.contains("kafka-reassign-partitions.sh") && with.files.is_empty());
     assert!(with.page.find("have_in_sync 3").unwrap() < with.page.rfind("min.insync.replicas\":2").unwrap());
