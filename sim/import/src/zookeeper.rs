@@ -44,6 +44,7 @@ pub(crate) fn translate(found: &mut Found) {
         "KRaft's controllers stand in for ZooKeeper, with its `{SESSION}` as `broker.session.timeout.ms`"
     ));
     found.has_zookeeper = true;
+    found.described.zookeeper = true;
     let omission = "failures of ZooKeeper, for which KRaft's controllers stand in";
     found.described.not_checked.push(omission.to_owned());
     let lists = found.settings.iter().filter_map(|node| node.text(CONNECT));

@@ -7,6 +7,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     init_takes_the_resources_in_a_folder,
     init_refuses_a_folder_that_it_cannot_rely_on,
     init_and_run_say_that_a_cluster_is_degraded,
+    a_cure_for_zookeeper_names_its_setting,
 ];
 
 const TOPICS: &str = "Topic: orders\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas=2\n\
@@ -73,5 +74,23 @@ fn init_and_run_say_that_a_cluster_is_degraded(place: &Place) {
             .real(&format!("run {name}.toml --seed 0 --set producers.0.rate=1"))
             .ended(0);
         assert_eq!([said.out, said.err].concat().contains("was degraded"), is_degraded);
+    }
+}
+
+fn a_cure_for_zookeeper_names_its_setting(place: &Place) {
+    let settings = "[kafka@k1 ~]$ cat server.properties\nzookeeper.connect=x,y,z\nzookeeper.session.timeout.ms=120000\n\
+        default.replication.factor=3\nmin.insync.replicas=2";
+    place.write("server.properties", settings);
+    place.real("init s.toml --from server.properties").ended(0);
+    let said = place.real("drill s.toml --only broker-crash --set producers.0.rate=2 --out out");
+    said.prints("Cure: zookeeper.session.timeout.ms=18000");
+    let runbook = place.text("out/runbook.md");
+    assert!(runbook.contains("zookeeper.session.timeout.ms=18000"), "{runbook}");
+    for of_kraft in [
+        "broker.session.timeout.ms",
+        "wait_until voters_in_sync",
+        "restart \"$controller\"",
+    ] {
+        assert!(!runbook.contains(of_kraft), "{of_kraft} in {runbook}");
     }
 }

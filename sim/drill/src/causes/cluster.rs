@@ -217,13 +217,21 @@ impl CauseSearch<'_> {
             });
             return Some(cause.with("controlled.shutdown.enable=true", [step]));
         }
-        let default = BrokerConfig::default().broker_session_timeout_ms;
+        // The import has put ZooKeeper's timeout in the place of KRaft's, which such a cluster ignores.
+        let has_zookeeper = self.scenario.described.zookeeper;
+        let (setting, default) = if has_zookeeper {
+            ("zookeeper.session.timeout.ms", 18_000)
+        } else {
+            (
+                "broker.session.timeout.ms",
+                BrokerConfig::default().broker_session_timeout_ms,
+            )
+        };
         let value = config.broker_session_timeout_ms;
         let timeout = self.shorter(value, default, 6_000)?;
-        let setting = "broker.session.timeout.ms";
         let mut settings = vec![Setting::new(setting, value, timeout)];
         let interval = config.broker_heartbeat_interval_ms.min(timeout / 3);
-        if interval < config.broker_heartbeat_interval_ms {
+        if interval < config.broker_heartbeat_interval_ms && !has_zookeeper {
             settings.push(Setting::new(
                 "broker.heartbeat.interval.ms",
                 config.broker_heartbeat_interval_ms,

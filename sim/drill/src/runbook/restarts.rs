@@ -102,8 +102,11 @@ impl Steps<'_> {
 
     fn roll_by_hand(&self, step: &mut Step, restart: &Restart) {
         let Restart { settings, racks } = restart;
+        // A cluster that reads ZooKeeper's settings has no metadata quorum.
+        let has_quorum = !settings.keys().any(|name| name.starts_with("zookeeper."));
         if !settings.is_empty() {
-            step.say("Put this into the `server.properties` of each broker and controller:");
+            let nodes = if has_quorum { "broker and controller" } else { "broker" };
+            step.say(&format!("Put this into the `server.properties` of each {nodes}:"));
             step.blocks.push(properties(settings, NEW));
         }
         if !racks.is_empty() {
@@ -128,6 +131,8 @@ impl Steps<'_> {
             ]
             .map(String::from),
         );
+        let applies = |command: &String| has_quorum || !command.contains("voters_in_sync");
+        turn.retain(applies);
         turn.extend(running_with(settings, NEW));
         let mut brokers = self.present.brokers.clone();
         if racks.is_empty() {
@@ -145,13 +150,18 @@ impl Steps<'_> {
             ));
             commands.push(for_each("pair in \"${racks[@]}\"", &turn));
         }
-        if !settings.is_empty() {
+        if !settings.is_empty() && has_quorum {
             commands.push(format!("controllers=$(dedicated_controllers {})", self.broker_ids()));
             let turn = ["wait_until voters_in_sync", "restart \"$controller\""].map(String::from);
             // Unlike a variable, a command's output is split into words in zsh too.
             commands.push(for_each("controller in $(echo \"$controllers\")", &turn));
         }
-        commands.extend(["wait_until voters_in_sync", "wait_until all_in_sync"].map(String::from));
+        commands.extend(
+            ["wait_until voters_in_sync", "wait_until all_in_sync"]
+                .map(String::from)
+                .into_iter()
+                .filter(applies),
+        );
         step.run_tools(&commands);
 
         let racks_back = if racks.is_empty() {

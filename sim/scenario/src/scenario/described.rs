@@ -44,6 +44,8 @@ section! {
             "the topics that are degraded, have observers or a known size, or are not simulated with all their partitions");
     groups: Vec<DescribedGroup> => entries(DescribedGroup::read, DescribedGroup::write),
         key("groups", Tables(&DESCRIBED_GROUP), Value("[]"), "the consumer groups that are not simulated");
+    zookeeper: bool => flag(),
+        key("zookeeper", Boolean, Value("false"), "whether ZooKeeper holds the metadata, so that cures name its settings");
     strimzi: Option<Strimzi> => optional(Strimzi::read, Strimzi::write),
         key("strimzi", Table(&STRIMZI), Words("none"), "the names of the cluster's Strimzi resources");
 }
