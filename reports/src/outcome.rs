@@ -9,7 +9,6 @@ use crate::details::Details;
 use crate::figures::Figure;
 use crate::record::RunRecord;
 use crate::requirements::{Kind, Status};
-use crate::summary::SummaryRow;
 use crate::verdict::Word;
 
 /// How many kinds of anomaly an outcome names. The counts of records have the others.
@@ -48,12 +47,6 @@ impl Outcome {
     #[must_use]
     pub fn of_record(record: &RunRecord) -> Outcome {
         Outcome::new(record.verdict, &record.details)
-    }
-
-    /// The outcome of all trials of a scenario. Records are totals, and the recovery is the longest.
-    #[must_use]
-    pub fn of_row(row: &SummaryRow) -> Outcome {
-        Outcome::new(row.verdict, &row.details)
     }
 
     /// The outcome of trials that had this verdict.

@@ -11,7 +11,6 @@ use crate::account::Account;
 use crate::details::Details;
 use crate::figures::Figure;
 use crate::findings::{Identified, Ranking};
-use crate::outcome::Outcome;
 use crate::requirements::{Kind, Listing, Requirement, Requirements};
 use crate::summary::SummaryRow;
 use crate::table::Table;
@@ -326,7 +325,7 @@ impl RunSummary {
                 text,
                 "| {} | {mark}{}{unmark} | {} | {} | {:.0} s | {} |",
                 escape::markdown(&row.scenario),
-                escape::markdown(&Outcome::of_row(row).to_string()),
+                escape::markdown(&row.outcome().to_string()),
                 row.trials,
                 numbers::short(row.records),
                 row.sim_seconds,

@@ -15,6 +15,7 @@ use crate::details::{Coverage, Details};
 use crate::faults::FaultTable;
 use crate::findings::FindingRow;
 use crate::latency::{self, Latencies};
+use crate::outcome::Outcome;
 use crate::record::{GroupTotals, Measured};
 use crate::verdict::Word;
 
@@ -245,6 +246,12 @@ impl SummaryRow {
             baseline: None,
             details: Details::default(),
         }
+    }
+
+    /// The outcome of all its trials. Records are totals, and the recovery is the longest.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        Outcome::new(self.verdict, &self.details)
     }
 
     /// The expected anomalies whose absence fails the scenario.

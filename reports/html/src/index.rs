@@ -273,7 +273,7 @@ fn verdicts(folder: &Path, scenarios: &[ScenarioSummary]) -> Result<String, Erro
         Ok(format!(
             "<tr><td>{}</td><td><strong>{}</strong>{}{}</td><td class=\"number\">{}</td><td class=\"number\">{}</td>\
              <td>{}</td></tr>\n",
-            outcome_badge(&Outcome::of_row(row), row.verdict),
+            outcome_badge(&row.outcome(), row.verdict),
             xml(&row.scenario),
             teaches.unwrap_or_default(),
             details(row).iter().map(|line| note(line)).collect::<String>(),

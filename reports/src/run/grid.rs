@@ -10,7 +10,6 @@ use super::{RunSummary, ScenarioSummary};
 use crate::account::{Account, Count};
 use crate::figures::Figure;
 use crate::numbers::{counted, time};
-use crate::outcome::Outcome;
 use crate::requirements::{Kind, Status};
 use crate::summary::Cell;
 use crate::table::{self, Table};
@@ -170,7 +169,7 @@ impl<'a> Grid<'a> {
             let verdict = if has_bounds {
                 row.held()
             } else {
-                Outcome::of_row(&row.summary.row).records
+                row.summary.row.outcome().records
             };
             match row.account().overload() {
                 Some(overload) => format!("{verdict}; {overload}"),

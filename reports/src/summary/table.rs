@@ -20,7 +20,7 @@ use super::{AllowedCount, Expected, MeasuredRange, SummaryRow};
 use crate::account::{Account, Count};
 use crate::details::{SlowShutdown, with_errors};
 use crate::escape::{terminal, terminal_lines};
-use crate::outcome::{Outcome, Severity};
+use crate::outcome::Severity;
 use crate::record::GroupTotals;
 use crate::requirements::Listing;
 use crate::verdict::Word;
@@ -127,7 +127,7 @@ const LEAST_OUTCOME: usize = 26;
 
 /// The outcome, without its timing if there is no room for that. The lines below the row have all of it.
 fn outcome_within(row: &SummaryRow, width: usize) -> String {
-    let outcome = Outcome::of_row(row);
+    let outcome = row.outcome();
     let [whole, records] = [outcome.to_string(), outcome.records].map(|text| terminal(&text).to_string());
     if whole.width() <= width {
         whole
@@ -159,7 +159,7 @@ impl Columns {
     fn figures(&self, text: &mut String, row: &SummaryRow) {
         let name = pad(&cut_front(&terminal(&row.scenario), self.scenario), self.scenario);
         let outcome = pad(&outcome_within(row, self.outcome), self.outcome);
-        let colour = sgr(Outcome::of_row(row).severity);
+        let colour = sgr(row.outcome().severity);
         let _ = write!(text, "{name}  {}", paint(&outcome, colour, self.colour));
         let figures = [
             numbers::thousands(row.trials),

@@ -171,7 +171,7 @@ impl Bands {
                 continue;
             }
             let set = (row.scenario.as_str(), &band.trials[..]);
-            let subject = format!("{} — {}", reports::outcome::Outcome::of_row(row), row.scenario);
+            let subject = format!("{} — {}", row.outcome(), row.scenario);
             let title = match band.trials.len() as u64 {
                 drawn if drawn < row.trials => format!("{subject}, over {drawn} of {} seeds", row.trials),
                 drawn => format!("{subject}, over {drawn} seeds"),
