@@ -109,6 +109,8 @@ impl Recorder {
 
     /// Adds the messages that never arrived, the findings and the logged lines, and sorts the items.
     fn complete(&mut self, record: &RunRecord, end: At) {
+        sort(&mut self.items);
+        let recorded = self.items.len();
         let lost = core::mem::take(&mut self.in_flight).into_iter().flatten();
         let lost = lost.filter(|message| message.sent.time + IN_FLIGHT < end.time);
         self.items.extend(lost.map(|message| Item {
@@ -123,11 +125,12 @@ impl Recorder {
             kind: Kind::Finding,
             body: Body::Text(finding.evidence.clone()),
         }));
-        sort(&mut self.items);
+        merge(&mut self.items, recorded);
         if !self.logged.is_empty() {
             let logged: Vec<Item> = self.logged.iter().filter_map(|line| self.logged_item(line)).collect();
+            let sorted = self.items.len();
             self.items.extend(logged);
-            sort(&mut self.items);
+            merge(&mut self.items, sorted);
         }
     }
 
@@ -236,6 +239,23 @@ fn sort(items: &mut [Item]) {
             items[start..end].sort_by_cached_key(order);
             start = end;
         }
+    }
+}
+
+/// Moves the items that follow the first `sorted` to their places among those. A single one that belongs near the start
+/// would make [`sort`] treat all items as one run.
+fn merge(items: &mut [Item], mut sorted: usize) {
+    // The rotations take a time that grows with the square of this number.
+    const MOST: usize = 1_000;
+    if items.len() - sorted > MOST {
+        return sort(items);
+    }
+    items[sorted..].sort_by_key(order);
+    for waiting in (1..=items.len() - sorted).rev() {
+        let last = order(&items[sorted + waiting - 1]);
+        let place = items[..sorted].partition_point(|item| order(item) <= last);
+        items[place..sorted + waiting].rotate_right(waiting);
+        sorted = place;
     }
 }
 
