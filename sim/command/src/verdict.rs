@@ -35,7 +35,7 @@ pub fn verdict_text(scenario: &Scenario, outcome: &Outcome, occasion: Occasion) 
                     names.iter().map(|name| readable(name)).collect::<Vec<_>>().join(", ")
                 )
             }
-            (_, verdict) => format!("{not_reproduced}{} ({verdict})", terminal(&records)),
+            (_, verdict) => format!("{}\n{not_reproduced}{verdict}", terminal(&records)),
         },
     };
     let checked = outcome.details.checked_line().map(|line| terminal(&line) + "\n");

@@ -36,7 +36,7 @@ fn assert_everywhere(place: &Place, sentence: fn(u64) -> String) {
         .real("exec billing.toml --virtual-time --profile ci --out out --json")
         .ended(0);
     let sentence = sentence(orders(place, "out/billing/0"));
-    assert!(said.err.contains(&format!("(pass)\n{sentence}\n")), "{}", said.err);
+    assert!(said.err.contains(&format!("pass\n{sentence}\n")), "{}", said.err);
     assert_eq!(said.json()[0]["checked"]["text"], sentence);
     assert_in_summaries(place, "out", &sentence);
     place.real("report out").ended(0);
