@@ -54,7 +54,7 @@ fn account(text: &str, seed: u64) -> Account {
     account
 }
 
-/// The causes of each topic and group add up to its counts, and none is unexplained.
+/// The causes of each topic and group explain all that it counts, and none is unexplained.
 pub fn assert_add_up(account: &Account) {
     let topics = account.topics.values();
     let of_topics = topics.flat_map(|topic| {
@@ -64,9 +64,17 @@ pub fn assert_add_up(account: &Account) {
     let of_groups = groups
         .flat_map(|group| [Count::Skipped, Count::OutOfOrder].map(|count| (count, group.get(count), &group.causes)));
     for (count, amount, causes) in of_topics.chain(of_groups) {
-        let explained = causes.of(count).filter(|(cause, _)| *cause != Cause::Unexplained);
-        let explained: u64 = explained.map(|(_, records)| records).sum();
-        assert_eq!(explained, amount.unwrap().records, "{count:?} in {account:#?}");
+        let (mut deleted, mut others) = (0, 0);
+        for (cause, records) in causes.of(count) {
+            match cause {
+                Cause::Unexplained => {}
+                Cause::Retention | Cause::DeleteRecords if count == Count::Skipped => deleted += records,
+                _ => others += records,
+            }
+        }
+        // A deleted record has a second cause if the group would have jumped over it anyway.
+        let expected = deleted.max(others)..=deleted + others;
+        assert!(expected.contains(&amount.unwrap().records), "{count:?} in {account:#?}");
     }
 }
 
