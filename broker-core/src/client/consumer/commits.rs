@@ -373,7 +373,9 @@ fn consumed(step: &Step<'_>) -> Offsets {
 fn positions(step: &Step<'_>, position_of: impl Fn(&Assigned) -> Option<Position>) -> Offsets {
     let needs_record = step.config.trial_client.has(Behaviour::CommitsOnlyAfterReading);
     let position = |partition: &Assigned| {
-        let position = position_of(partition).filter(|position| !needs_record || position.offset_epoch.is_some())?;
+        // A seek forgets the epoch, but not the records that were processed before it.
+        let has_read = |position: &Position| position.offset_epoch.is_some() || partition.was_read();
+        let position = position_of(partition).filter(|position| !needs_record || has_read(position))?;
         let stored = OffsetAndMetadata {
             leader_epoch: position.offset_epoch,
             ..OffsetAndMetadata::at(position.offset)
