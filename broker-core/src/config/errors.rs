@@ -35,6 +35,8 @@ pub enum Failure {
     Disconnected,
     /// The client has closed the connection because it was idle.
     Idle,
+    /// A connection was lost to a broker from which the consumer reads no partition.
+    Unused,
     /// The client has stopped waiting for the response.
     TimedOut,
     /// The partition has no leader.
@@ -101,6 +103,8 @@ reactions! {
     ResumeAtLogStartIfRead,
     /// It asks for the new leader only after its backoff.
     BackOff,
+    /// It refreshes its metadata, whether or not the response names the new leader.
+    RefreshMetadata,
     /// It asks the first bootstrap broker that accepts a connection for the leader, and keeps asking it if it is frozen.
     AskFirstBroker,
     /// It keeps its metadata, so it does not find added partitions in this way.
@@ -186,8 +190,11 @@ errors! {
     Fetch: Error(OffsetOutOfRange) => ResumeAtLogStart in KafkaGo;
     Fetch: Error(OffsetOutOfRange) => ResumeAtLogStartIfRead in FranzGo;
     Fetch: Error(NotLeaderOrFollower) | Error(FencedLeaderEpoch) => BackOff in Sarama;
+    Fetch: Error(NotLeaderOrFollower) | Error(FencedLeaderEpoch)
+        => RefreshMetadata in Java2 | KafkaJs | KafkaPython2 | Aiokafka;
     Fetch: Disconnected | TimedOut => AskFirstBroker in KafkaGo;
     Fetch: Idle => KeepMetadata in FranzGo;
+    Fetch: Unused => KeepMetadata in KafkaJs;
 
     OffsetCommit: Error(NotCoordinator) | Error(CoordinatorNotAvailable) => Ignore in KafkaGo;
     OffsetCommit: Error(CoordinatorNotAvailable) => Ignore in Librdkafka;

@@ -24,7 +24,10 @@ impl Consumer {
 
     /// A connection was lost, and all requests on it.
     pub(super) fn connection_lost(&mut self, now: Instant, lost: Lost<Asked>) {
-        if !lost.is_idle || self.on_fetch(Failure::Idle) != Some(Reaction::KeepMetadata) {
+        let keeps_metadata = |failure| self.on_fetch(failure) == Some(Reaction::KeepMetadata);
+        let is_ignored =
+            lost.is_idle && keeps_metadata(Failure::Idle) || keeps_metadata(Failure::Unused) && self.is_unused(&lost);
+        if !is_ignored {
             self.metadata.request_update();
         }
         if let (node, Channel::Coordinator) = lost.peer {
@@ -45,6 +48,13 @@ impl Consumer {
         for asked in lost.requests {
             self.replied(now, asked, Reply::Lost(lost.error));
         }
+    }
+
+    /// Whether no request, partition or group depended on a lost connection.
+    fn is_unused(&self, lost: &Lost<Asked>) -> bool {
+        let (node, channel) = lost.peer;
+        let mut sources = self.assigned.iter().filter_map(|partition| partition.source());
+        channel == Channel::Client && lost.requests.is_empty() && sources.all(|(source, _)| source != node)
     }
 
     /// What the library does about this failure of a fetch, if it differs from Java's client.
@@ -149,7 +159,11 @@ impl Consumer {
     }
 
     fn fetched(&mut self, now: Instant, place: usize, mut answer: FetchPartitionResponse) {
-        if !answer.error.is_ok() && self.on_fetch(Failure::Error(answer.error)) == Some(Reaction::BackOff) {
+        let reaction = self.on_fetch(Failure::Error(answer.error));
+        if reaction == Some(Reaction::RefreshMetadata) {
+            self.metadata.request_update();
+        }
+        if reaction == Some(Reaction::BackOff) {
             self.metadata.postpone(now + self.retry_backoff.initial);
         } else if let Some(leader) = answer.current_leader
             && self.metadata.learn_leader(answer.partition, leader)

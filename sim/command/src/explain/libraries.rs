@@ -115,6 +115,7 @@ fn error_text(row: &ErrorRow) -> String {
         Failure::Disconnected => "a lost connection".to_owned(),
         Failure::TimedOut => "a timeout".to_owned(),
         Failure::Idle => "an idle connection".to_owned(),
+        Failure::Unused => "the loss of an unused connection".to_owned(),
         Failure::Unlisted => "a coordinator that the metadata lacks".to_owned(),
         Failure::NoLeader => "no leader".to_owned(),
         Failure::NoBroker => "no reachable broker".to_owned(),

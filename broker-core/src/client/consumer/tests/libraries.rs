@@ -3,6 +3,7 @@
 use super::groups::*;
 use super::*;
 use crate::config::{GroupProtocol, Library};
+use crate::machine::CloseReason;
 use crate::protocol::ApiKey;
 
 fn of(library: Library) -> ConsumerConfig {
@@ -171,5 +172,48 @@ fn a_group_that_does_not_watch_its_topics_leaves_new_partitions_unassigned() {
         work_for(&mut bench, 3);
         bench.poll();
         assert_eq!(bench.consumer.assignment().len(), expected);
+    }
+}
+
+#[test]
+fn a_seek_keeps_what_was_processed_in_the_next_commit() {
+    for (nth, expected) in [(0, vec![]), (2, vec![(0, 1)])] {
+        let mut bench = processing(of(Library::Sarama), nth);
+        bench.consumer.polled(bench.now());
+        bench.consumer.seek(bench.now(), tp(0), Offset(1));
+        work_for(&mut bench, 16);
+        assert_eq!(committed(&bench), expected, "after {nth} records");
+    }
+}
+
+#[test]
+fn kafkajs_finds_no_added_partition_through_the_loss_of_an_unused_connection() {
+    for (library, is_used, expected) in [
+        (Library::KafkaJs, false, 2),
+        (Library::KafkaJs, true, 3),
+        (Library::Java, false, 3),
+    ] {
+        let mut bench = Bench::with(of(library), 2);
+        bench.consumer.subscribe(bench.now(), vec!["t".into()]);
+        let bootstrap = bench.next(ApiKey::Metadata, ms(1_000));
+        for log in &mut bench.logs {
+            log.leader = Some(if is_used { bootstrap.to.0 } else { 3 - bootstrap.to.0 });
+        }
+        let metadata = bench.serve(&bootstrap);
+        bench.respond(&bootstrap, metadata);
+        bench.settle();
+        bench.poll();
+        bench.logs.push(bench.logs[1].clone());
+        bench.handle(Input::Closed {
+            connection: bootstrap.connection,
+            reason: CloseReason::Lost,
+        });
+        work_for(&mut bench, 3);
+        bench.poll();
+        assert_eq!(
+            bench.consumer.assignment().len(),
+            expected,
+            "{library}, used: {is_used}"
+        );
     }
 }
