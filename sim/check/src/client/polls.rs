@@ -1,7 +1,8 @@
 //! A consumer returns committed records in order, without gaps, from where its application put it.
 
+use broker_core::sorted::SortedMap;
 use broker_core::trace::{PositionReset, ResetCause};
-use broker_core::types::{LeaderEpoch, Offset};
+use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use crate::history::PolledRecord;
 use crate::model::names::record_name;
@@ -9,7 +10,7 @@ use crate::model::reads::Poll;
 use crate::model::records::tally;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Count, Ruling, Unit};
+use crate::verdict::{Check, Count, Ruling, Unit, Weakness};
 use crate::words;
 
 /// uncommitted-read, poll-skip, nonmonotonic-poll and paused-poll.
@@ -110,15 +111,23 @@ impl Rule for Seeks {
 
 /// A consumer notices when the log was truncated below its position, and resumes where the logs diverge (KIP-320).
 #[derive(Default)]
-pub(crate) struct TruncationDetection;
+pub(crate) struct TruncationDetection {
+    /// For each position without a leader epoch: the partition's epoch when the consumer took it, and at its next poll.
+    unvalidated: SortedMap<(NodeId, TopicPartition), (LeaderEpoch, Option<LeaderEpoch>)>,
+}
 
 impl Rule for TruncationDetection {
     const EVIDENCE: Tier = Tier::Clients;
 
     fn polled(&mut self, scene: &mut Scene<'_>, model: &Model, records: &[PolledRecord], poll: &Poll) {
         let partition = &model.partitions[poll.partition];
+        if poll.before.epoch.is_none()
+            && let Some((_, at_poll)) = self.unvalidated.get_mut(&(scene.node, partition.id))
+        {
+            at_poll.get_or_insert(newest_epoch(partition));
+        }
         if let Some((offset, epoch)) = poll.before.resumed.filter(|(offset, _)| *offset == records[0].offset) {
-            check_epoch(
+            self.check_epoch(
                 scene,
                 partition,
                 offset,
@@ -139,7 +148,7 @@ impl Rule for TruncationDetection {
             if let Some((offset, epoch)) = previous.filter(|(position, _)| *position == record.offset)
                 && committed.is_some_and(|of| (of.uid, of.epoch) == (record.uid, record.leader_epoch))
             {
-                check_epoch(
+                self.check_epoch(
                     scene,
                     partition,
                     offset,
@@ -152,6 +161,13 @@ impl Rule for TruncationDetection {
     }
 
     fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
+        let key = (scene.node, fact.partition);
+        match model.find(fact.partition) {
+            Some(partition) if fact.leader_epoch.is_none() => {
+                self.unvalidated.insert(key, (newest_epoch(partition), None))
+            }
+            _ => self.unvalidated.remove(&key),
+        };
         let (ResetCause::Truncated, Some(_)) = (fact.cause, fact.from) else {
             return;
         };
@@ -180,20 +196,42 @@ impl Rule for TruncationDetection {
     }
 }
 
-/// The record before `position`, which the consumer knows to be of `epoch`, has not been replaced by one of a later epoch.
-fn check_epoch(scene: &mut Scene<'_>, partition: &Partition, position: Offset, epoch: LeaderEpoch, shape: &str) {
-    // A leader knows no epochs of what it has deleted.
-    let below = partition
-        .ledger
-        .at(position.plus(-1))
-        .filter(|_| position > partition.deleted_below);
-    if let Some(below) = below.filter(|below| below.epoch > epoch) {
-        let (node, label) = (scene.name(), &partition.label);
-        scene.violation(Check::UndetectedTruncation, shape, &partition.notes, || {
+impl TruncationDetection {
+    /// The record before `position`, which the consumer knows to be of `epoch`, has not been replaced by one of a later epoch.
+    fn check_epoch(
+        &self,
+        scene: &mut Scene<'_>,
+        partition: &Partition,
+        position: Offset,
+        epoch: LeaderEpoch,
+        shape: &str,
+    ) {
+        // A leader knows no epochs of what it has deleted.
+        let below = partition
+            .ledger
+            .at(position.plus(-1))
+            .filter(|_| position > partition.deleted_below);
+        if let Some(below) = below.filter(|below| below.epoch > epoch) {
+            let (node, label) = (scene.name(), &partition.label);
+            let ruling = match self.unvalidated.get(&(scene.node, partition.id)) {
+                Some((at_reset, Some(at_poll))) if *at_reset < below.epoch && below.epoch <= *at_poll => {
+                    Weakness::StaleFetchBuffer.into()
+                }
+                _ => Ruling::Violation,
+            };
+            scene.rule(Check::UndetectedTruncation, ruling, shape, &partition.notes, || {
             format!(
                 "{node} continued at offset {position} of {label} after a record of leader epoch {epoch}, but the log has leader epoch {} there",
                 below.epoch
             )
         });
+        }
     }
+}
+
+fn newest_epoch(partition: &Partition) -> LeaderEpoch {
+    partition
+        .leaders
+        .last_key_value()
+        .map_or(LeaderEpoch::NONE, |(epoch, _)| *epoch)
 }

@@ -314,3 +314,22 @@ fn a_truncation_survives_a_power_loss_after_thirty_seconds() {
         assert_eq!(found.allowed(Check::L8) > 0, is_undone, "{time}");
     }
 }
+
+#[test]
+fn a_stale_buffer_explains_a_missed_truncation_only_of_the_first_records() {
+    let scenario = include_str!("../../../../scenarios/regressions/stale-fetch-buffer.toml");
+    let scenario = scenario.replace("allow =", "# allow =");
+    let check = Check::UndetectedTruncation;
+    let found = findings(&scenario, Altered::Nothing);
+    assert!(found.violations(check) > 0, "{found:#?}");
+    assert_eq!(found.weaknesses(), [Weakness::StaleFetchBuffer].into());
+
+    // This consumer has polled before the election, so it has a position that it must validate.
+    let mut stories = super::broken::STORIES.iter();
+    let story = stories.find(|story| story.finds.contains(check.name())).unwrap();
+    let missed = judge(&format!("{BEGIN}{}", story.script), PLAIN).findings;
+    assert!(
+        missed.violations(check) > 0 && missed.weaknesses().is_empty(),
+        "{missed:#?}"
+    );
+}

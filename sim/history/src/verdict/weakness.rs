@@ -102,6 +102,10 @@ weaknesses! {
          replaced them, so replicas cannot tell where their logs diverge",
         "the replicas of that partition and the clients that wait for it, until that replica and those that have \
          followed it have truncated those offsets";
+    StaleFetchBuffer = "stale-fetch-buffer", "a-consumer-misses-a-truncation-of-its-first-records", "stale-fetch-buffer":
+        "A consumer does not validate a position without a leader epoch, and then returns records that it has fetched \
+         from the former leader",
+        "that consumer in that partition, if the election came between its reset or seek and its next records";
 }
 
 impl Weakness {
