@@ -32,7 +32,7 @@ pub(super) fn why_unmodelled(scenario: &Scenario, account: &Account, has_fault: 
     let of_consumer = |library: Library| {
         let finds_truncation = !matches!(
             library,
-            Library::Sarama | Library::KafkaGo | Library::KafkaJs | Library::Aiokafka
+            Library::Sarama | Library::KafkaGo | Library::KafkaJs | Library::KafkaPython2 | Library::Aiokafka
         );
         let is_truncated = has_cause(Count::Lost, &[Cause::UncleanElection, Cause::ForcedElection]);
         (!finds_truncation && is_truncated && is_on(&[Count::Skipped, Count::Repeated, Count::Remaining]))
