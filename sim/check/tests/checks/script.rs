@@ -401,6 +401,7 @@ pub fn scenario(contract: Contract) -> Scenario {
         wall_clock: None,
         failure: None,
         undrawn_faults: Vec::new(),
+        unmodelled_options: Vec::new(),
         fork: None,
         cases: None,
         name: "check".to_owned(),

@@ -343,6 +343,8 @@ section! {
             "what `trial init --from` saw of the running cluster, for `trial drill`");
     /// The faults that this seed left out: the index in `[[faults]]` and the kind of each, or the nemesis.
     undrawn_faults: Vec<(Option<usize>, &'static str)> => derived(Vec::new());
+    /// The options of client libraries with which the real library would not behave as its model does.
+    unmodelled_options: Vec<String> => derived(Vec::new());
     /// Where a rerun departs from the trial of its seed. No file has it.
     fork: Option<Fork> => derived(None);
     /// What each seed draws its own scenario from, if the file leaves something to it.

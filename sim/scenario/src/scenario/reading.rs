@@ -8,6 +8,7 @@ use super::{Evidence, Scenario, TOP, Time, keys, rate_file, validate};
 use crate::toml_file::draws::{Draws, Numbers, draw};
 use crate::toml_file::error::Problem;
 use crate::toml_file::reader::{Marks, Notes, Table};
+use crate::toml_file::remark::Remark;
 use crate::toml_file::sources::{Attachment, Sources};
 
 /// Among the marks of a scenario in which user-defined programs take part.
@@ -77,6 +78,10 @@ pub(super) fn read_case(
         ..read
     };
     let (problems, mut marks) = notes.finish();
+    scenario.unmodelled_options = Remark::UnlikeModel
+        .all(&marks)
+        .map(|option| option.name.to_owned())
+        .collect();
     if !own.is_empty() {
         marks.insert(USER_PROGRAMS.to_owned(), 0..0);
     }

@@ -17,6 +17,8 @@ pub enum Remark {
     JavaOnly,
     /// Kafka 4.1 lacks the setting, or this value of it.
     Newer,
+    /// A client's library would not behave as its model does with this setting.
+    UnlikeModel,
 }
 
 /// A setting with a remark.

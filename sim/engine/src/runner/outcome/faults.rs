@@ -30,6 +30,8 @@ const ONSET: Duration = Duration::from_secs(1);
 /// A fault of the plan that took effect.
 pub(in crate::runner) struct Injected<'a> {
     pub fired: &'a FiredFault,
+    /// The key that gives it in a file.
+    pub kind: &'static str,
     /// Its index in the scenario's `faults`, unless the nemesis drew it.
     entry: Option<usize>,
     /// Whether it could change anything, given load.
@@ -89,6 +91,7 @@ pub(in crate::runner) fn injected<'a>(
         }
         injected.push(Injected {
             fired,
+            kind: planned.fault.entry().key.name,
             entry,
             has_effect,
             topics,

@@ -119,7 +119,7 @@ impl Trial<'_> {
 
     fn is_modelled(&self, limit: &Limit) -> Evidence {
         let account = &self.outcome.details.account;
-        let reason = why_unmodelled(self.scenario, account, !self.faults.is_empty(), limit.on);
+        let reason = why_unmodelled(self.scenario, account, self.faults, limit.on);
         unknown(reason.filter(|_| limit.kind != Kind::AtLeast))
     }
 

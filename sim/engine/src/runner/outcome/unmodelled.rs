@@ -5,10 +5,32 @@ use reports::account::{Account, Cause, Count};
 use sim_scenario::toml_file::libraries::{runs_java_client, title};
 
 use super::Limited;
+use super::faults::Injected;
 use crate::scenario::{Scenario, WorkerGroup};
 
 /// Why the real library may have exceeded a limit that its model has kept, if it may.
-pub(super) fn why_unmodelled(scenario: &Scenario, account: &Account, has_fault: bool, on: Limited) -> Option<String> {
+pub(super) fn why_unmodelled(
+    scenario: &Scenario,
+    account: &Account,
+    faults: &[Injected<'_>],
+    on: Limited,
+) -> Option<String> {
+    if let Some(option) = scenario.unmodelled_options.first() {
+        return Some(format!(
+            "with this `{option}`, the library does not behave as its model; `trial run --exec` tests the real client"
+        ));
+    }
+    let has_fault = !faults.is_empty();
+    // The models handle the errors of these faults as Java's client does. Some libraries stop for good.
+    let of_faults = |library: Library, is_consumer: bool| {
+        let gap = faults.iter().find_map(|fault| match fault.kind {
+            "delete_topic" | "omit_topic" => Some("handles a missing topic in its own way"),
+            "revoke" => Some("handles a failed login in its own way"),
+            "revoke_acl" if is_consumer => Some("handles a denied request in its own way"),
+            _ => None,
+        });
+        gap.filter(|_| !runs_java_client(library)).map(|gap| (library, gap))
+    };
     let is_on = |counts: &[Count]| matches!(on, Limited::Count(count) if counts.contains(&count));
     let is_measure = matches!(on, Limited::Measure(_));
     let has_failed = account.sum(Count::Failed).records > 0;
@@ -23,11 +45,14 @@ pub(super) fn why_unmodelled(scenario: &Scenario, account: &Account, has_fault: 
             (depends && (has_fault || has_failed)).then_some("handles the errors of transactions in its own way")
         } else if matches!(library, Library::KafkaPython | Library::Aiokafka) && config.enable_idempotence {
             (is_on(&[Count::Failed]) && has_failed).then_some("can fail all sends after one that has failed")
+        } else if library == Library::KafkaJs {
+            (is_on(&[Count::Duplicated]) && account.sum(Count::Duplicated).records > 0)
+                .then_some("can repeat many more sends after a timeout")
         } else {
             (library == Library::Sarama && is_on(&[Count::Failed]) && has_cause(Count::Failed, &[Cause::NoLeader]))
                 .then_some("has a circuit breaker, which fails sends for up to 10 s longer")
         };
-        Some((library, gap?))
+        gap.map(|gap| (library, gap)).or_else(|| of_faults(library, false))
     };
     let of_consumer = |library: Library| {
         let finds_truncation = !matches!(
@@ -37,12 +62,13 @@ pub(super) fn why_unmodelled(scenario: &Scenario, account: &Account, has_fault: 
         let is_truncated = has_cause(Count::Lost, &[Cause::UncleanElection, Cause::ForcedElection]);
         (!finds_truncation && is_truncated && is_on(&[Count::Skipped, Count::Repeated, Count::Remaining]))
             .then_some((library, "does not find where an unclean election has truncated the log"))
+            .or_else(|| of_faults(library, true))
     };
     let of_workers = |workers: &WorkerGroup| {
         let library = workers.consumer.trial_client;
-        (library == Library::KafkaJs && workers.count > 1 && has_fault && is_on(&[Count::Repeated])).then_some((
+        (library == Library::KafkaJs && has_fault && is_on(&[Count::Repeated])).then_some((
             library,
-            "joins its group again when a leader changes, which can repeat records",
+            "joins its group again after more errors, which can repeat records",
         ))
     };
     let producers = scenario.producers.iter().map(|producers| &producers.config);

@@ -48,7 +48,9 @@ pub const fn description(library: Library) -> &'static str {
         Library::Sarama => "IBM's client for Go, as of 1.62",
         Library::FranzGo => "franz-go 1.22, a client for Go",
         Library::KafkaGo => "Segment's client for Go, as of 0.4.51, with a `Writer` literal and a `Reader`",
-        Library::KafkaJs => "KafkaJS 2.2.4, a client for Node.js, with one record a `send` and `eachMessage`",
+        Library::KafkaJs => {
+            "KafkaJS 2.2.4, a client for Node.js, with one record a `send`, `eachMessage`, and `retry` in `new Kafka`"
+        }
         Library::KafkaPython => "kafka-python 3",
         Library::KafkaPython2 => "kafka-python 2, as of 2.2.15",
         Library::Aiokafka => "aiokafka 0.15, a client for Python's asyncio",

@@ -184,13 +184,18 @@ impl Value<'_> {
                     "remove it; `trial explain {library}` shows what the library does"
                 )))
             }
-            _ if entry.text.is_none() => Err(invalid(entry, "it is not a single value")),
+            Meaning::Sets(..) | Meaning::Invalid(..) if entry.text.is_none() => {
+                Err(invalid(entry, "it is not a single value"))
+            }
             Meaning::Sets(setting, ..) | Meaning::Invalid(setting, _) if entry.is_list && !takes_list(setting) => {
                 Err(invalid(entry, "it is not a single value"))
             }
             Meaning::Invalid(_, takes) => Err(invalid(entry, &format!("expected {takes}"))),
             Meaning::Sets(&Setting { key, .. }, value, refusal) => {
                 refusal.into_iter().for_each(remark);
+                if refusal == Some(Remark::OutOfRange) {
+                    remark(Remark::UnlikeModel);
+                }
                 if is_newer(kind, key, text) {
                     remark(Remark::Newer);
                 }
@@ -205,11 +210,15 @@ impl Value<'_> {
                 Err(at_name(format!("Kafka has `{name}`, Trial does not model it yet"))
                     .hint(format!("{reason}; {hint}")))
             }
-            Meaning::Unmodelled(effect, _) => {
-                remark(match effect {
-                    Effect::None => Remark::NoEffect,
-                    _ => Remark::NotModelled,
-                });
+            Meaning::Unmodelled(Effect::None, _) => {
+                remark(Remark::NoEffect);
+                Ok(None)
+            }
+            Meaning::Unmodelled(..) => {
+                remark(Remark::NotModelled);
+                if !libraries::runs_java_client(library) {
+                    remark(Remark::UnlikeModel);
+                }
                 Ok(None)
             }
         }
