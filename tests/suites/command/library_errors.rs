@@ -17,6 +17,9 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more,
     a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error,
     the_hint_for_an_inverted_option_keeps_its_meaning,
+    a_limit_is_not_checked_beside_an_option_that_the_model_lacks,
+    a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does,
+    settings_load_as_people_write_them,
 ];
 
 fn run(place: &Place, scenario: &str, library: &str, flags: &str) -> Said {
@@ -186,5 +189,72 @@ fn the_hint_for_an_inverted_option_keeps_its_meaning(place: &Place) {
     for (is_disabled, commit) in [(true, "after"), (false, "auto")] {
         let settings = format!(r#""trial.client" = "franz-go", DisableAutoCommit = {is_disabled}"#);
         lint_worker(place, &settings).prints(&format!(r#"remove it, and say `commit = "{commit}"`"#));
+    }
+}
+
+const LIMITED: &str = r#"
+duration = "20s"
+forbid = ["duplicated"]
+topics = [{ name = "orders" }]
+producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client" = LIBRARY } }]
+"#;
+
+fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(place: &Place) {
+    for (library, harmless, option, value) in [
+        ("kafkajs", "logLevel", "retry.multiplier", "1"),
+        ("librdkafka", "log_level", "topic.metadata.propagation.max.ms", "1000"),
+        ("librdkafka", "request.timeout.ms", "request.timeout.ms", "1000000"),
+        ("sarama", "Version", "Version", r#""V0_10_2_0""#),
+    ] {
+        run(
+            place,
+            LIMITED,
+            &format!(r#""{library}", "{harmless}" = 5000"#),
+            "--seed 0 --strict",
+        )
+        .ended(0);
+        let said = run(
+            place,
+            LIMITED,
+            &format!(r#""{library}", "{option}" = {value}"#),
+            "--seed 0 --strict",
+        );
+        said.ended(2).prints(&format!("with this `{option}`"));
+    }
+}
+
+fn a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does(place: &Place) {
+    let with_fault = |fault| format!(r#"{LIMITED}faults = [{{ at = "10s", for = "2s", {fault} }}]"#);
+    let deleted = with_fault(r#"delete_topic = { topic = "orders" }"#);
+    run(place, &deleted, r#""java""#, "--seed 0 --strict").ended(0);
+    run(
+        place,
+        &with_fault(r#"pause = "leader of orders/0""#),
+        r#""franz-go""#,
+        "--seed 0 --strict",
+    )
+    .ended(0);
+    let said = run(place, &deleted, r#""franz-go""#, "--seed 0 --strict").ended(2);
+    said.prints("franz-go handles a missing topic in its own way");
+}
+
+fn settings_load_as_people_write_them(place: &Place) {
+    for (settings, loads) in [
+        (
+            r#""kafkajs", sasl = { mechanism = "plain", username = "a" }, ssl.rejectUnauthorized = false"#,
+            true,
+        ),
+        (r#""kafkajs", sasll = { mechanism = "plain" }"#, false),
+        (r#""kafkajs", retry.retries = 9007199254740991"#, true),
+        (
+            r#""kafka-python-2", buffer_memory = 33554432, api_version = [2, 5, 0]"#,
+            true,
+        ),
+        (r#""librdkafka", "session.timeout.ms" = 45000"#, true),
+        (r#""librdkafka", "sesion.timeout.ms" = 45000"#, false),
+        (r#""spring", "spring.json.add.type.headers" = false"#, true),
+    ] {
+        place.write("shop.toml", &LIMITED.replace("LIBRARY", settings));
+        place.real("lint shop.toml").ended(if loads { 0 } else { 64 });
     }
 }

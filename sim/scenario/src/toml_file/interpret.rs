@@ -59,7 +59,7 @@ pub fn interpret(kind: Kind, library: Library, name: &str, text: &str) -> Meanin
     if let Some(setting) = librdkafka::java_setting(kind, name).filter(|_| is_librdkafka) {
         let range = librdkafka::definition(kind, name).and_then(|definition| definition.range.as_ref());
         let is_outside = range.is_some_and(|range| text.parse().is_ok_and(|number| !range.contains(&number)));
-        let is_javas_word = name == "partitioner" && text == "crc32";
+        let is_javas_word = matches!((name, text), ("partitioner", "crc32") | ("auto.offset.reset", "none"));
         let remark = (is_outside || is_javas_word).then_some(Remark::OutOfRange);
         return match read(setting, &librdkafka::java_text(setting, text), remark) {
             Meaning::Invalid(..) if name == "partitioner" => {
@@ -77,6 +77,9 @@ pub fn interpret(kind: Kind, library: Library, name: &str, text: &str) -> Meanin
             false => has_wrong_case(setting, text).then_some(Remark::WrongCase),
         };
         return read(setting, text, remark);
+    }
+    if is_of_other_client(kind, library, name) || library == Library::Spring && is_of_spring_serializer(name) {
+        return Meaning::Unmodelled(Effect::None, HARMLESS);
     }
     match classify(kind, name) {
         Some((definition, group)) if group.effect != Effect::None && definition.is_default(text) => {
@@ -96,7 +99,7 @@ fn in_table_of(kind: Kind, library: Library, name: &str, text: &str) -> Option<M
         Meaning::Invalid(setting, namesakes.map(Row::takes).collect::<Vec<_>>().join(", or "))
     };
     let is_given = |word: &str| text.contains(word);
-    let mut others = other_options(kind, library).filter(|option| option.name == name);
+    let mut others = other_options(kind, library).filter(|option| option.includes(name));
     if let Some(option) = others.find(|option| option.word.is_none_or(is_given)) {
         return Some(Meaning::Unmodelled(option.effect, option.reason));
     }
@@ -130,10 +133,23 @@ fn is_of_other_client(kind: Kind, library: Library, name: &str) -> bool {
     } else {
         Kind::Producer
     };
-    kind.is_client()
-        && matches!(library, Library::Sarama | Library::FranzGo)
-        && (names::owners(other, name).contains(&library)
-            || other_options(other, library).any(|option| option.name == name))
+    match library {
+        Library::Librdkafka => {
+            librdkafka::definition(other, name).is_some() && librdkafka::definition(kind, name).is_none()
+        }
+        Library::Sarama | Library::FranzGo => {
+            names::owners(other, name).contains(&library)
+                || other_options(other, library).any(|option| option.name == name)
+        }
+        _ => false,
+    }
+}
+
+/// Spring's serializers read their settings from the client's.
+fn is_of_spring_serializer(name: &str) -> bool {
+    ["spring.json.", "spring.deserializer.", "spring.message."]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether a cluster of Kafka 4.1 lacks a modelled setting, or this value of it. Clients may be newer than the cluster.

@@ -56,6 +56,14 @@ pub struct OtherOption {
     pub reason: &'static str,
 }
 
+impl OtherOption {
+    /// Whether `name` is this option, or a field of it. TLS and SASL are often set up in nested objects.
+    pub(crate) fn includes(&self, name: &str) -> bool {
+        let rest = name.strip_prefix(self.name);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.') && self.reason == SECURITY)
+    }
+}
+
 /// The options of this kind of client that the library has, and its table of settings has not.
 pub fn other_options(kind: Kind, library: Library) -> impl Iterator<Item = OtherOption> {
     let of_line = move |line: &'static str| {

@@ -122,7 +122,11 @@ impl Row {
                 return value(setting, java);
             }
             let is_in_range = self.range.as_ref().is_none_or(|range| range.contains(&number));
-            let number = number.checked_sub(self.counts_first_attempt.into())?;
+            let mut number = number.checked_sub(self.counts_first_attempt.into())?;
+            // Libraries with wider integers use their largest for "without limit".
+            if setting.key == "retries" {
+                number = number.min(i32::MAX.into());
+            }
             return value(setting, &number.to_string()).filter(|_| is_in_range);
         }
         let words: Vec<&str> = text
