@@ -43,6 +43,7 @@ mod page_cache;
 mod piece;
 mod pingpong;
 mod plan;
+mod probes;
 mod queue;
 mod real_brokers;
 mod record;

@@ -51,6 +51,7 @@ impl World<'_> {
             let mut limited = spec.clone();
             limited.max_replica_count = slots.len() as u32;
             self.watch.is_needed = true;
+            self.watch.probes.get_or_insert_default();
             self.deployments.push(Deployment {
                 workers,
                 spec,

@@ -7,6 +7,7 @@ use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
 
 use super::cluster::Cluster;
 use super::network::Direction;
+use super::probes::Probes;
 use super::scaler::Offsets;
 use crate::faults::trigger::{Counted, Trigger};
 use crate::faults::{FaultPlan, PlannedFault};
@@ -22,6 +23,8 @@ pub(super) struct Watch {
     /// The positions that have expired or were deleted since their last commit.
     removed: SortedSet<(GroupId, TopicPartition)>,
     groups: SortedMap<GroupId, (GroupState, GroupEpoch)>,
+    /// Kept only for autoscalers.
+    pub(super) probes: Option<Probes>,
 }
 
 /// A fault whose time has come, and what has happened since.
@@ -60,6 +63,11 @@ impl Watch {
             Event::HighWatermarkChanged(fact) if fact.role == ReplicaRole::Leader => {
                 self.high_watermarks.insert(fact.partition, fact.to);
             }
+            Event::Appended(fact) if fact.role == ReplicaRole::Leader => {
+                if let Some(probes) = &mut self.probes {
+                    probes.appended(fact.partition, &fact.batch);
+                }
+            }
             Event::OffsetCommitted(fact) => self.commit((fact.group.clone(), fact.partition), fact.offset),
             Event::TxnOffsetApplied(fact) => self.commit((fact.group.clone(), fact.partition), fact.offset),
             Event::OffsetExpired(fact) => _ = self.removed.insert((fact.group.clone(), fact.partition)),
@@ -85,13 +93,19 @@ impl Watch {
         self.positions.insert(key, offset);
     }
 
-    /// The end of a partition, and a group's position in it.
+    /// A group's position in a partition, and the partition's end without the probes that the group has yet to read.
     pub(super) fn offsets(&self, group: &str, partition: TopicPartition) -> Offsets {
         let key = (group.into(), partition);
         let committed = self.positions.get(&key).filter(|_| !self.removed.contains(&key));
+        let end = self.high_watermarks.get(&partition).copied().unwrap_or(Offset::ZERO);
+        let from = committed.copied().unwrap_or(Offset::ZERO);
         Offsets {
             partition,
-            end: self.high_watermarks.get(&partition).map_or(0, |offset| offset.0),
+            end: end.0
+                - self
+                    .probes
+                    .as_ref()
+                    .map_or(0, |probes| probes.count(partition, from, end)),
             committed: committed.map(|offset| offset.0),
         }
     }
