@@ -185,3 +185,38 @@ fn a_removed_worker_may_finish_its_poll_before_it_rejoins() {
         outcome.sim_seconds
     );
 }
+
+#[test]
+fn the_probe_wakes_no_group() {
+    for producer in ["", r#", config = { "transactional.id" = "shop" }"#] {
+        // The autoscaler watches only `orders`, which goes quiet. A marker stays as lag, so that needs a threshold.
+        let text = format!(
+            r#"duration = "150s"
+            topics = [{{ name = "orders", partitions = 3 }}, {{ name = "refunds" }}]
+            producers = [
+                {{ name = "shop", topic = "orders", rate = 5, stop = "20s"{producer} }},
+                {{ name = "desk", topic = "refunds", rate = 1 }},
+            ]
+            [[workers]]
+            name = "billing"
+            topics = ["orders", "refunds"]
+            autoscale = {{ topic = "orders", cooldownPeriod = "10s", activationLagThreshold = 2 }}"#
+        );
+        let outcome = run(
+            &parse("test", "test.toml", &text).unwrap().scenario,
+            0,
+            Wanted::default(),
+        );
+        assert!(outcome.findings.violations(Check::L8) > 0, "{producer}");
+    }
+}
+
+#[test]
+fn member_seconds_at_a_time_are_those_up_to_then() {
+    let measures = r#"measures = [
+        { that = "member_seconds(judge)", at = "100s" },
+        { that = "member_seconds(judge)", until = "100s" },
+    ]"#;
+    let outcome = trial(measures, "", "minReplicaCount = 4\nmaxReplicaCount = 4");
+    assert_eq!(values(&outcome), [400.0, 400.0]);
+}

@@ -75,10 +75,11 @@ impl<'a> Values<'a> {
             Reading::Count => {
                 // Nothing is counted in an instant, so `at` means the interval that ends then.
                 let is_instant = measure.until == Some(measure.from);
-                let from = if is_instant {
-                    SimTime(from.0.saturating_sub(interval))
-                } else {
-                    from
+                let from = match measure.quantity {
+                    // A cost is what has run up by then.
+                    Quantity::MemberSeconds if is_instant => SimTime(0),
+                    _ if is_instant => SimTime(from.0.saturating_sub(interval)),
+                    _ => from,
                 };
                 let steps = match measure.quantity {
                     Quantity::MemberSeconds => Cow::Owned(integral(&steps, from, until)),
