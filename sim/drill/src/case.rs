@@ -57,7 +57,7 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
         notes.push("producers sent steadily: at their mean rates, or at their last rates if those are higher".into());
     }
     let unwritten = load::add_missing_producers(&mut base);
-    notes.extend(load::hold_autoscalers(&mut base));
+    load::hold_autoscalers(&mut base, unchecked);
     if !unwritten.is_empty() {
         base.assumed
             .push("topics without a producer are written with the Java client's defaults, such as acks=all".into());

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{AcksSetting, Behaviour, Library, ProducerConfig};
+use reports::requirements::{Kind, Requirement, Requirements};
 use sim_history::verdict::Check;
 use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, Topic, WorkerGroup, WorkerProgram};
@@ -64,11 +65,10 @@ pub(crate) fn make_steady(scenario: &mut Scenario) {
     }
 }
 
-/// Holds each group that has an autoscaler at the fewest workers that keep up with the steady load, and returns a
-/// sentence for each. A failure is over long before an autoscaler has settled, and may find the group that small.
-pub(crate) fn hold_autoscalers(scenario: &mut Scenario) -> Vec<String> {
+/// Holds each group that has an autoscaler at the fewest workers that keep up with the steady load. A failure is
+/// over long before an autoscaler has settled, and may find the group that small. `unchecked` gets each autoscaler.
+pub(crate) fn hold_autoscalers(scenario: &mut Scenario, unchecked: &mut Requirements) {
     let rates = busy_readers(scenario);
-    let mut sentences = Vec::new();
     for index in 0..scenario.workers.len() {
         let most = scenario.most_workers(&scenario.workers[index]);
         let workers = &mut scenario.workers[index];
@@ -78,13 +78,13 @@ pub(crate) fn hold_autoscalers(scenario: &mut Scenario) -> Vec<String> {
                 .map_or(0.0, |rate| rate * workers.processing.as_secs_f64());
             workers.count = ((work / SCALED_UTILIZATION).ceil() as u32).clamp(workers.count, most);
             let members = reports::numbers::counted(workers.count.into(), "member");
-            sentences.push(format!(
-                "the autoscaler of {} was not tested: the group had {members} throughout",
-                workers.group
-            ));
+            let requirement = Requirement::open(Kind::Failure, format!("the autoscaler of {}", workers.group));
+            unchecked.set(requirement.unknown(format!(
+                "the group had {members} throughout, and a cure with more members raises `minReplicaCount`; `trial \
+                 run` tests whether it scales"
+            )));
         }
     }
-    sentences
 }
 
 /// Adds a producer with Java's defaults for each topic that nothing writes to. Returns those topics.

@@ -11,6 +11,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     many_topics_fill_a_disk_together,
     a_compacted_topic_gets_larger_volumes_instead_of_less_retention,
     a_disk_is_not_checked_without_rates_or_a_limit,
+    an_autoscaler_is_not_checked,
     a_nearly_full_or_offline_disk_is_reported,
     survivors_that_cannot_carry_the_load_fail_a_drill,
     ephemeral_storage_is_a_weakness_that_no_flush_cures,
@@ -305,4 +306,14 @@ fn nothing_starts_on_a_coordinator_whose_appends_stall(place: &Place) {
         place.write("stall.toml", &text.replace("stall_appends", "stuck_disk"));
         place.real(&run).ended(1);
     }
+}
+
+fn an_autoscaler_is_not_checked(place: &Place) {
+    let scenario = r#"
+        topics = [{ name = "orders", partitions = 3, config = { "min.insync.replicas" = 2 } }]
+        producers = [{ name = "shop", topic = "orders", rate = 5 }]
+        workers = [{ name = "billing", topics = ["orders"], count = 2, autoscale = { lagThreshold = 100000 } }]"#;
+    place.write("shop.toml", scenario);
+    let said = place.real("drill shop.toml --only no-failure --strict").ended(2);
+    said.prints("the autoscaler of billing: the group had 2 members throughout");
 }
