@@ -195,4 +195,9 @@ fn too_many_listed_partitions_are_refused(place: &Place) {
     );
     let said = place.real("run s.toml").ended(64);
     assert!(said.err.contains("more than 10,000 partitions"));
+    for (partitions, code) in [(10_000, 0), (10_001, 64)] {
+        let cluster = format!("cluster.config = {{ \"offsets.topic.num.partitions\" = {partitions} }}");
+        place.write("s.toml", &format!("{cluster}\ntopics = [{{ name = \"t\" }}]\n"));
+        place.real("lint s.toml").ended(code);
+    }
 }

@@ -9,7 +9,7 @@ use crate::toml_file::reader::Value;
 use crate::toml_file::section::{Binding, value};
 use crate::toml_file::writer::list;
 
-const MAX_PARTITIONS: usize = 10_000;
+pub(super) const MAX_PARTITIONS: usize = 10_000;
 
 pub(super) fn binding(cluster: &Cluster) -> Binding<'_, Vec<Vec<u32>>> {
     value(

@@ -20,6 +20,7 @@ use core::ops::Range;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use super::replicas::MAX_PARTITIONS;
 use super::{ConsumerGroup, Keys, Scenario, schedule};
 use crate::faults::{Surroundings, valid_topic_name};
 use crate::nearest::nearest;
@@ -150,6 +151,27 @@ impl Judge<'_> {
                 "a broker would be fenced before its next heartbeat",
                 "`broker.session.timeout.ms` must be above `broker.heartbeat.interval.ms`",
             );
+        }
+        for (key, partitions) in [
+            ("num.partitions", config.num_partitions),
+            ("offsets.topic.num.partitions", config.offsets_topic_num_partitions),
+            (
+                "transaction.state.log.num.partitions",
+                config.transaction_state_log_num_partitions,
+            ),
+            (
+                "share.coordinator.state.topic.num.partitions",
+                config.share_coordinator_state_topic_num_partitions,
+            ),
+        ] {
+            if partitions as usize > MAX_PARTITIONS {
+                let message = format!("`{key}` is too large");
+                self.add(
+                    &format!("cluster.config.{key}"),
+                    message,
+                    "a topic has at most 10,000 partitions",
+                );
+            }
         }
     }
 
