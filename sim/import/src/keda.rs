@@ -1,6 +1,7 @@
 //! KEDA's `ScaledObject`, which becomes `autoscale` of the workers in its trigger's group.
 
 use sim_scenario::faults::valid_topic_name;
+use sim_scenario::nearest::nearest;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::writer::{inline, list, quoted};
 
@@ -11,6 +12,9 @@ use crate::source::{Autoscaler, Found, Settings};
 use crate::yaml::Node;
 
 const BEHAVIOR: &str = "spec.advanced.horizontalPodAutoscalerConfig.behavior";
+
+/// The annotations that pause scaling begin with this.
+const PAUSED: &str = "autoscaling.keda.sh/paused";
 
 /// The keys of a trigger that a scenario has too. No other is copied, since some hold secrets.
 const OF_TRIGGER: [&str; 8] = [
@@ -63,7 +67,8 @@ pub(crate) fn read(resources: &[Node], found: &mut Found) -> Result<(), Message>
             continue;
         };
         for (_, other) in triggers.iter().enumerate().filter(|(index, _)| *index != first) {
-            found.leave_out(&other.location(), "this trigger", "workers scale by one Kafka trigger");
+            let what = format!("this `{}` trigger", other.text_at("type").unwrap_or_default());
+            found.leave_out(&other.location(), &what, "workers scale by one Kafka trigger");
         }
         let trigger = &triggers[first];
         let mut autoscaler = autoscaler(object, trigger, found);
@@ -90,6 +95,12 @@ fn autoscaler(object: &Node, trigger: &Node, found: &mut Found) -> Autoscaler {
     for key in OF_TRIGGER {
         autoscaler.add(key, trigger.get(&format!("metadata.{key}")), scalar, found);
     }
+    for (key, node) in trigger.get("metadata").map_or(&[][..], Node::entries) {
+        if let Some(meant) = nearest(key, OF_TRIGGER).filter(|meant| meant != key) {
+            let why = format!("KEDA ignores it too; did you mean `{meant}`?");
+            found.leave_out_harmless(&node.location(), &format!("`{key}`"), &why);
+        }
+    }
     for key in ["minReplicaCount", "maxReplicaCount"] {
         autoscaler.add(key, object.get(&format!("spec.{key}")), scalar, found);
     }
@@ -113,7 +124,12 @@ fn autoscaler(object: &Node, trigger: &Node, found: &mut Found) -> Autoscaler {
         let node = object.get(&format!("{BEHAVIOR}.{path}"));
         (path, node)
     });
-    for (path, node) in of_object.into_iter().chain(of_trigger).chain(tolerances) {
+    let annotations = object.get("metadata.annotations").map_or(&[][..], Node::entries);
+    let pauses = annotations
+        .iter()
+        .filter(|(key, node)| key.starts_with(PAUSED) && is_stated(&node));
+    let pauses = pauses.map(|(key, node)| (key.clone(), Some(node)));
+    for (path, node) in of_object.into_iter().chain(of_trigger).chain(tolerances).chain(pauses) {
         if let Some(node) = node {
             found.leave_out(&node.location(), &format!("`{path}`"), "Trial does not model it");
         }

@@ -61,7 +61,7 @@ fn a_scaled_object_scales_the_consumer_of_its_group() {
         assert_eq!(autoscale.scale_down.as_ref().unwrap().policies[0].period_seconds, 30);
         assert!(!import.scenario.contains("hunter2"));
         let warnings = Vec::from_iter(import.warnings.iter().map(|warning| &*warning.text));
-        for left_out in ["left out this trigger", "left out `spec.fallback`"] {
+        for left_out in ["left out this `cpu` trigger", "left out `spec.fallback`"] {
             assert!(warnings.contains(&left_out), "{warnings:?}");
         }
     }
@@ -73,4 +73,23 @@ fn a_contradiction_is_reported_at_its_line() {
     let errors = try_import(&[("keda.yaml", &text)]).unwrap_err();
     assert_eq!(errors[0].location, "keda.yaml:5");
     assert!(errors[0].text.contains("above `maxReplicaCount`"), "{errors:?}");
+}
+
+#[test]
+fn a_pause_and_a_misspelt_key_are_not_dropped_silently() {
+    let text = SCALED_OBJECT
+        .replace(
+            "kind: ScaledObject",
+            "kind: ScaledObject\nmetadata: { annotations: { autoscaling.keda.sh/paused-replicas: '0' } }",
+        )
+        .replace("lagThreshold", "lagTreshold");
+    let import = try_import(&[("keda.yaml", &text)]).unwrap();
+    let warnings = format!("{:?}", import.warnings);
+    assert!(warnings.contains("did you mean `lagThreshold`?"), "{warnings}");
+    assert!(!warnings.contains("password"), "{warnings}");
+    let not_checked = scenario_of(&import).described.not_checked;
+    assert!(
+        not_checked.iter().any(|line| line.contains("paused-replicas")),
+        "{not_checked:?}"
+    );
 }
