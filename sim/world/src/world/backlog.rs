@@ -140,9 +140,9 @@ impl<'a> Backlog<'a> {
         self.observer
     }
 
-    /// See [`Observer::memory`].
-    pub(super) fn memory(&self) -> Option<u64> {
-        self.observer.memory()
+    /// See [`Observer::memory`]. It can end the trial, so it must not depend on how far the observer lags.
+    pub(super) fn memory(&mut self) -> Option<u64> {
+        self.caught_up().memory()
     }
 
     /// Shows the observer what is left.
