@@ -103,6 +103,8 @@ behaviours! {
     CommitsAfterBatch in KafkaJs;
     /// A consumer commits nothing for a partition until it has read a record from it.
     CommitsOnlyAfterReading in Librdkafka | Sarama | FranzGo | KafkaGo | KafkaJs;
+    /// A consumer commits the offset after its last record, so the markers that follow it stay as lag.
+    CommitsOnlyRecords in Sarama | FranzGo | KafkaGo | KafkaJs;
     /// A consumer that starts at the latest offset commits that position as soon as it is assigned a partition.
     CommitsOnAssignment in Spring;
     /// A consumer that reads committed records stops at the last stable offset, but does not drop aborted records.

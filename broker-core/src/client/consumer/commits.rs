@@ -372,10 +372,14 @@ fn consumed(step: &Step<'_>) -> Offsets {
 
 fn positions(step: &Step<'_>, position_of: impl Fn(&Assigned) -> Option<Position>) -> Offsets {
     let needs_record = step.config.trial_client.has(Behaviour::CommitsOnlyAfterReading);
+    let stops_at_record = step.config.trial_client.has(Behaviour::CommitsOnlyRecords);
     let position = |partition: &Assigned| {
         // A seek forgets the epoch, but not the records that were processed before it.
         let has_read = |position: &Position| position.offset_epoch.is_some() || partition.was_read();
-        let position = position_of(partition).filter(|position| !needs_record || has_read(position))?;
+        let mut position = position_of(partition).filter(|position| !needs_record || has_read(position))?;
+        if stops_at_record {
+            position = partition.back_to_last_record(position);
+        }
         let stored = OffsetAndMetadata {
             leader_epoch: position.offset_epoch,
             ..OffsetAndMetadata::at(position.offset)

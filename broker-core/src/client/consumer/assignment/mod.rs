@@ -200,6 +200,7 @@ impl Assignment {
     pub fn go_to(&mut self, place: usize, position: Position, stage: Stage) {
         self.drop_records(place);
         self.partitions[place].position = Some(position);
+        self.partitions[place].after_record = None;
         self.partitions[place].enter(stage);
     }
 

@@ -76,6 +76,8 @@ pub(in super::super) struct Assigned {
     pub(super) position: Option<Position>,
     /// The poll that last returned records of it, and its position before that.
     pub(super) before_poll: Option<(u64, Position)>,
+    /// The position after the last record that the application got, unless it has moved elsewhere since.
+    pub(super) after_record: Option<Position>,
     /// Where the application wants to be, if it does not know the offset.
     pub sought: Option<OffsetSpec>,
     /// The leader's, as of the last fetch.
@@ -123,6 +125,7 @@ impl Assigned {
             fetched: None,
             position: None,
             before_poll: None,
+            after_record: None,
             sought: None,
             high_watermark: None,
             last_stable_offset: None,
@@ -177,6 +180,13 @@ impl Assigned {
     /// Whether the application has had records of it.
     pub fn was_read(&self) -> bool {
         self.before_poll.is_some()
+    }
+
+    /// `position` without the markers and aborted records that were passed since the application's last record.
+    pub fn back_to_last_record(&self, position: Position) -> Position {
+        self.after_record
+            .filter(|last| last.offset < position.offset)
+            .unwrap_or(position)
     }
 
     /// How it is held.
@@ -281,6 +291,7 @@ impl Assigned {
             *left -= records.len();
             position.offset = records.next_offset().unwrap_or(position.offset);
             position.offset_epoch = Some(current.leader_epoch);
+            self.after_record = Some(*position);
             into.push(ConsumerRecords {
                 partition,
                 leader_epoch: current.leader_epoch,

@@ -217,3 +217,19 @@ fn kafkajs_finds_no_added_partition_through_the_loss_of_an_unused_connection() {
         );
     }
 }
+
+#[test]
+fn some_libraries_do_not_commit_past_a_marker() {
+    for (library, expected) in [(Library::Sarama, 1), (Library::Librdkafka, 2)] {
+        let mut bench = Bench::with(of(library), 1);
+        bench.logs[0].append(1);
+        bench.logs[0].append_control();
+        bench.consumer.subscribe(bench.now(), vec!["t".into()]);
+        bench.settle();
+        bench.poll();
+        assert_eq!(bench.take().len(), 1);
+        bench.poll();
+        work_for(&mut bench, 6);
+        assert_eq!(committed(&bench), [(0, expected)], "{library}");
+    }
+}
