@@ -98,6 +98,8 @@ pub enum Kind {
     Shards,
     /// A weakened setting, which a suite must notice if it does harm.
     Weakening,
+    /// An option of a client library that its model lacks.
+    Option,
 }
 
 /// How a requirement ended, from good to bad.
@@ -285,7 +287,9 @@ impl Requirements {
                     .or(self.get(Kind::AtMost, &before.name)),
                 // Entries of `[[faults]]` are named by their position, so their recoveries are compared instead.
                 Kind::Fault if before.name != NEMESIS => return None,
-                Kind::Expect | Kind::Baseline | Kind::Failure | Kind::Scenario | Kind::Shards => return None,
+                Kind::Expect | Kind::Baseline | Kind::Failure | Kind::Scenario | Kind::Shards | Kind::Option => {
+                    return None;
+                }
                 kind => self.get(kind, &before.name),
             };
             let title = before.title();
@@ -440,6 +444,7 @@ impl fmt::Display for Kind {
             Kind::Scenario => "scenario",
             Kind::Shards => "shards",
             Kind::Weakening => "weakening",
+            Kind::Option => "option",
         })
     }
 }

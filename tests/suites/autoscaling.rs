@@ -220,3 +220,16 @@ fn member_seconds_at_a_time_are_those_up_to_then() {
     let outcome = trial(measures, "", "minReplicaCount = 4\nmaxReplicaCount = 4");
     assert_eq!(values(&outcome), [400.0, 400.0]);
 }
+
+#[test]
+fn a_cost_is_not_checked_beyond_the_end_of_the_trial() {
+    for (until, not_checked) in [("150s", 0), ("300s", 1)] {
+        let measures = format!(r#"measures = [{{ that = "member_seconds(judge)", until = "{until}", below = 200 }}]"#);
+        let outcome = trial(&measures, "", "minReplicaCount = 1\nmaxReplicaCount = 1");
+        assert_eq!(
+            outcome.details.requirements.not_checked().count(),
+            not_checked,
+            "{until}"
+        );
+    }
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::AcksSetting;
 use reports::requirements::{self, Requirement, Requirements};
-use sim_engine::runner::outcome::Limit;
+use sim_engine::runner::outcome::{Limit, unmodelled_options};
 use sim_history::verdict::Check;
 use sim_scenario::scenario::measures::{Aggregate, Quantity};
 use sim_scenario::scenario::parse::parse;
@@ -58,6 +58,9 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
     }
     let unwritten = load::add_missing_producers(&mut base);
     load::hold_autoscalers(&mut base, unchecked);
+    for option in unmodelled_options(scenario) {
+        unchecked.set(option);
+    }
     if !unwritten.is_empty() {
         base.assumed
             .push("topics without a producer are written with the Java client's defaults, such as acks=all".into());

@@ -20,6 +20,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_limit_is_not_checked_beside_an_option_that_the_model_lacks,
     a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does,
     settings_load_as_people_write_them,
+    a_drill_and_a_run_without_limits_name_an_option_that_the_model_lacks,
+    a_limit_is_not_checked_where_the_library_does_more_of_that_harm,
 ];
 
 fn run(place: &Place, scenario: &str, library: &str, flags: &str) -> Said {
@@ -225,7 +227,7 @@ fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(place: &Place) {
 
 fn a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does(place: &Place) {
     let with_fault = |fault| format!(r#"{LIMITED}faults = [{{ at = "10s", for = "2s", {fault} }}]"#);
-    let deleted = with_fault(r#"delete_topic = { topic = "orders" }"#);
+    let deleted = with_fault(r#"delete_topic = "orders""#);
     run(place, &deleted, r#""java""#, "--seed 0 --strict").ended(0);
     run(
         place,
@@ -256,5 +258,46 @@ fn settings_load_as_people_write_them(place: &Place) {
     ] {
         place.write("shop.toml", &LIMITED.replace("LIBRARY", settings));
         place.real("lint shop.toml").ended(if loads { 0 } else { 64 });
+    }
+}
+
+fn a_drill_and_a_run_without_limits_name_an_option_that_the_model_lacks(place: &Place) {
+    let scenario = LIMITED.replace(r#"forbid = ["duplicated"]"#, "");
+    let said = run(
+        place,
+        &scenario,
+        r#""kafkajs", "retry.multiplier" = 1"#,
+        "--seed 0 --strict",
+    );
+    said.ended(2)
+        .prints("option retry.multiplier: the library's model ignores it");
+    let said = place.real("drill shop.toml --only no-failure --strict");
+    said.ended(2)
+        .prints("option retry.multiplier: the library's model ignores it");
+}
+
+fn a_limit_is_not_checked_where_the_library_does_more_of_that_harm(place: &Place) {
+    for (count, library, topic, target) in [
+        ("duplicated", "kafkajs", "", "leader of orders/0"),
+        (
+            "failed",
+            "sarama",
+            r#", config = { "max.message.bytes" = 10000 }"#,
+            "leader of orders/0",
+        ),
+        ("repeated", "sarama", "", "client billing/1"),
+    ] {
+        let scenario = format!(
+            r#"duration = "20s"
+            at_most = {{ {count} = 1000 }}
+            topics = [{{ name = "orders"{topic} }}]
+            producers = [{{ name = "a", topic = "orders", rate = 5, config = {{ "trial.client" = "LIBRARY" }} }}]
+            workers = [{{ name = "billing", topics = ["orders"], consumer = {{ "trial.client" = "LIBRARY" }} }}]
+            faults = [{{ at = "10s", for = "2s", pause = "{target}" }}]"#
+        );
+        run(place, &scenario, "franz-go", "--seed 0 --strict").ended(0);
+        run(place, &scenario, library, "--seed 0 --strict")
+            .ended(2)
+            .prints("unlike its model");
     }
 }

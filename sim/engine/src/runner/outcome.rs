@@ -36,6 +36,7 @@ pub use signature::Signature;
 #[doc(hidden)]
 pub use unenforced::Guests;
 pub use unenforced::Unenforced;
+pub use unmodelled::unmodelled_options;
 pub use warning::{IdleFault, Warning};
 
 /// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.

@@ -12,7 +12,7 @@ use sim_check::Distinct;
 use super::faults::{self, Injected};
 use super::limits::amount;
 use super::unenforced::{Guests, has_keys, why_unenforced};
-use super::unmodelled::why_unmodelled;
+use super::unmodelled::{unmodelled_options, why_unmodelled};
 use super::{Judgement, Limit, Limited, Outcome};
 use crate::history::SimTime;
 use crate::scenario::measures::{Quantity, Whose};
@@ -76,8 +76,9 @@ impl Trial<'_> {
     pub fn requirements(&self) -> Requirements {
         let limits = Vec::from_iter(Limit::all(self.scenario).iter().map(|limit| self.limit(limit)));
         let faults = faults::requirements(self.scenario, self.faults);
+        let options = Vec::from_iter(unmodelled_options(self.scenario));
         let mut all = Requirements::default();
-        for mut requirement in [limits, self.expectations(), self.outputs(), faults].concat() {
+        for mut requirement in [limits, self.expectations(), self.outputs(), faults, options].concat() {
             requirement.trials = Some(1);
             all.set(requirement);
         }
@@ -289,6 +290,10 @@ impl Trial<'_> {
                 let is_inflated = distinct.is_exact && self.outcome.groups.processed > distinct.records * 11 / 10;
                 let reason = "over a tenth of that work was repeated or aborted; use `at_least` with `processed`";
                 is_inflated.then(|| reason.to_owned())
+            }
+            Quantity::MemberSeconds if measure.below.is_some() => {
+                let is_cut_short = measure.end(self.scenario.duration).as_secs_f64() > self.outcome.sim_seconds;
+                is_cut_short.then(|| "the trial ended before its period did; raise `duration`".to_owned())
             }
             Quantity::Unowned if measure.below.is_some() => {
                 let mut groups = self.outcome.details.account.groups.iter();

@@ -2,11 +2,20 @@
 
 use broker_core::config::{Library, ProducerConfig};
 use reports::account::{Account, Cause, Count};
+use reports::requirements::{Kind, Requirement};
 use sim_scenario::toml_file::libraries::{runs_java_client, title};
 
 use super::Limited;
 use super::faults::Injected;
 use crate::scenario::{Scenario, WorkerGroup};
+
+/// A requirement for each option that a library's model lacks. Everything that a trial shows rests on that model.
+#[doc(hidden)]
+pub fn unmodelled_options(scenario: &Scenario) -> impl Iterator<Item = Requirement> {
+    let reason = "the library's model ignores it; remove it, or test the real client with `trial run --exec`";
+    let options = scenario.unmodelled_options.iter();
+    options.map(move |option| Requirement::open(Kind::Option, option).unknown(reason))
+}
 
 /// Why the real library may have exceeded a limit that its model has kept, if it may.
 pub(super) fn why_unmodelled(
@@ -17,7 +26,7 @@ pub(super) fn why_unmodelled(
 ) -> Option<String> {
     if let Some(option) = scenario.unmodelled_options.first() {
         return Some(format!(
-            "with this `{option}`, the library does not behave as its model; `trial run --exec` tests the real client"
+            "with this `{option}`, the library does not behave as its model"
         ));
     }
     let has_fault = !faults.is_empty();
@@ -40,14 +49,18 @@ pub(super) fn why_unmodelled(
     };
     let of_producer = |config: &ProducerConfig| {
         let library = config.trial_client;
+        let mut topics = scenario.topics.iter();
+        let has_small_batches = topics.any(|topic| topic.config.max_message_bytes < config.batch_size);
         let gap = if config.transactional_id.is_some() && !runs_java_client(library) {
             let depends = is_measure || is_on(&[Count::Failed, Count::NotSent, Count::Aborted, Count::Repeated]);
             (depends && (has_fault || has_failed)).then_some("handles the errors of transactions in its own way")
         } else if matches!(library, Library::KafkaPython | Library::Aiokafka) && config.enable_idempotence {
             (is_on(&[Count::Failed]) && has_failed).then_some("can fail all sends after one that has failed")
         } else if library == Library::KafkaJs {
-            (is_on(&[Count::Duplicated]) && account.sum(Count::Duplicated).records > 0)
+            (is_on(&[Count::Duplicated]) && (has_fault || account.sum(Count::Duplicated).records > 0))
                 .then_some("can repeat many more sends after a timeout")
+        } else if library == Library::Sarama && has_fault && has_small_batches && is_on(&[Count::Failed]) {
+            Some("puts more records into a batch after an outage, which may exceed `max.message.bytes`")
         } else {
             (library == Library::Sarama && is_on(&[Count::Failed]) && has_cause(Count::Failed, &[Cause::NoLeader]))
                 .then_some("has a circuit breaker, which fails sends for up to 10 s longer")
@@ -66,7 +79,12 @@ pub(super) fn why_unmodelled(
     };
     let of_workers = |workers: &WorkerGroup| {
         let library = workers.consumer.trial_client;
-        (library == Library::KafkaJs && has_fault && is_on(&[Count::Repeated])).then_some((
+        let may_rejoin = match library {
+            Library::KafkaJs => has_fault,
+            Library::Sarama => faults.iter().any(|fault| fault.kind == "pause"),
+            _ => false,
+        };
+        (may_rejoin && is_on(&[Count::Repeated])).then_some((
             library,
             "joins its group again after more errors, which can repeat records",
         ))
