@@ -3,20 +3,26 @@
 //! Aborted records go at once. A marker stays while any batch of its transaction does, even an empty one. The first pass that
 //! finds none sets the marker's delete horizon, so that a consumer which has read the records still finds their outcome.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
+use hashbrown::HashTable;
 
 use crate::log::{Log, ProducerStates};
 use crate::protocol::{Codecs, CorruptBatch, RecordBatch, RecordView};
 use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{Compression, Offset, ProducerId, Timestamp};
 
-/// The offset of the latest record of each key.
+/// The offset of the latest record of each key. Nothing iterates over it, so its order cannot affect a trial.
 #[derive(Default, Debug)]
-pub(super) struct Latest(BTreeMap<Bytes, Offset>);
+pub(super) struct Latest(HashTable<(Bytes, Offset)>);
+
+/// The table uses both ends of a hash.
+fn hash(key: &[u8]) -> u64 {
+    let checksum = u64::from(crc32c::crc32c(key));
+    checksum << 32 | checksum
+}
 
 impl Latest {
     pub(super) fn take_in(&mut self, batch: &RecordBatch, codecs: Codecs) -> Result<(), CorruptBatch> {
@@ -26,21 +32,21 @@ impl Latest {
         for record in batch.decompressed(codecs)?.views() {
             let record = record?;
             let Some(key) = record.key else { continue };
-            match self.0.get_mut(key) {
-                Some(latest) => *latest = record.offset,
-                None => {
-                    self.0.insert(Bytes::copy_from_slice(key), record.offset);
-                }
-            }
+            let entry = self
+                .0
+                .entry(hash(key), |(known, _)| known == key, |(known, _)| hash(known));
+            entry
+                .and_modify(|(_, latest)| *latest = record.offset)
+                .or_insert_with(|| (Bytes::copy_from_slice(key), record.offset));
         }
         Ok(())
     }
 
     /// Whether a record goes. Those without a key say nothing in a compacted log.
     fn supersedes(&self, record: &RecordView<'_>) -> bool {
-        record
-            .key
-            .is_none_or(|key| self.0.get(key).is_some_and(|latest| *latest > record.offset))
+        let Some(key) = record.key else { return true };
+        let latest = self.0.find(hash(key), |(known, _)| known == key);
+        latest.is_some_and(|(_, latest)| *latest > record.offset)
     }
 }
 
