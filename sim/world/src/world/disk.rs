@@ -19,8 +19,6 @@ use super::rope::Rope;
 const LARGE_DISK: u64 = 128 << 20;
 /// So does a disk that has had more operations than this, since small writes take more memory than their bytes.
 const MANY_OPERATIONS: u64 = 100_000;
-/// A segment is compressed each time that it has grown by this much.
-const COMPRESSION_INTERVAL: u64 = 512 << 10;
 /// The number of pending changes for which a file keeps room after a sync.
 const PENDING_CAPACITY: usize = 256;
 
@@ -170,7 +168,7 @@ impl Disk {
         file.uncompressed += (bytes.len() + piece::PIECE_OVERHEAD) as u64;
         let piece = bytes.into();
         file.pending.push_back((self.sequence, Pending::Write { at, piece }));
-        if file.uncompressed > COMPRESSION_INTERVAL && is_large(self.size, self.sequence) {
+        if file.is_due() && is_large(self.size, self.sequence) {
             file.compress();
             if !self.is_compressing {
                 self.start_compressing();
@@ -183,7 +181,7 @@ impl Disk {
     fn start_compressing(&mut self) {
         self.is_compressing = true;
         for file in self.files.values_mut() {
-            if file.uncompressed > COMPRESSION_INTERVAL {
+            if file.is_due() {
                 file.compress();
             }
         }
@@ -392,6 +390,11 @@ fn is_segment(name: FileName) -> u64 {
 }
 
 impl File {
+    /// Whether its plain pieces take enough memory to compress them.
+    fn is_due(&self) -> bool {
+        self.uncompressed > 2 * piece::block_bytes(self.cache.as_ref().map_or(0, Rope::len))
+    }
+
     /// Holds the same content in less memory, as far as it compresses well.
     #[cold]
     fn compress(&mut self) {
@@ -420,6 +423,13 @@ impl File {
                 }
                 _ => break,
             }
+        }
+        // The first ones may complete a block of earlier pieces. Replicas sync at different times, and share only whole blocks.
+        let block_start = start.next_multiple_of(piece::block_bytes(start));
+        while start < block_start
+            && let Some(piece) = appends.pop_if(|piece| matches!(piece, Piece::Plain(_)))
+        {
+            start += piece.len() as u64;
         }
         let first = self.pending.len() - appends.len();
         if let Some(&(sequence, _)) = self.pending.get(first)

@@ -11,9 +11,10 @@ use zstd::bulk::{Compressor, Decompressor};
 
 /// About how many bytes three replicas need to keep track of one plain piece.
 pub(super) const PIECE_OVERHEAD: usize = 300;
-/// A block ends with the piece that passes a multiple of this position in its file, so that replicas make the same blocks.
 /// Reading a byte of a block decompresses all of it.
 const BLOCK_BYTES: u64 = 256 << 10;
+/// A file begins with smaller blocks. Thousands of short logs would otherwise never complete one.
+const FIRST_BLOCK_BYTES: u64 = 8 << 10;
 /// A lower ratio is not worth the time.
 const MIN_RATIO: usize = 4;
 const ZSTD_LEVEL: i32 = 1;
@@ -152,6 +153,16 @@ impl From<Bytes> for Piece {
     }
 }
 
+/// The size of the blocks at this position of a file. A block ends with the piece that passes a multiple of it, so that
+/// replicas make the same blocks.
+pub(super) fn block_bytes(position: u64) -> u64 {
+    if position < BLOCK_BYTES {
+        FIRST_BLOCK_BYTES
+    } else {
+        BLOCK_BYTES
+    }
+}
+
 /// The same bytes in compressed pieces, or `None` if they do not compress well. The first piece is at `position` of its file.
 /// The newest pieces stay plain until their block is complete.
 pub(super) fn compress<'a>(mut position: u64, pieces: impl Iterator<Item = &'a Piece>) -> Option<Vec<Piece>> {
@@ -162,7 +173,7 @@ pub(super) fn compress<'a>(mut position: u64, pieces: impl Iterator<Item = &'a P
         position += piece.len() as u64;
         if let Piece::Plain(bytes) = piece {
             plain.push(bytes);
-            if start / BLOCK_BYTES == position / BLOCK_BYTES {
+            if start / block_bytes(start) == position / block_bytes(start) {
                 continue;
             }
             result.push(Piece::Compressed(Block::of(&plain)?));
@@ -187,8 +198,8 @@ mod tests {
     #[test]
     fn replicas_share_blocks_wherever_they_begin_to_compress() {
         let pieces = Vec::from_iter((0..1_000).map(|index| Piece::Plain(vec![index as u8; 1_000].into())));
-        let whole = compress(0, pieces.iter()).unwrap();
-        let later = compress(100_000, pieces[100..].iter()).unwrap();
+        let whole = compress(BLOCK_BYTES, pieces.iter()).unwrap();
+        let later = compress(BLOCK_BYTES + 100_000, pieces[100..].iter()).unwrap();
         let is_shared = |index: usize| match (&whole[index], &later[index]) {
             (Piece::Compressed(one), Piece::Compressed(other)) => Arc::ptr_eq(one, other),
             _ => panic!("piece {index} is not compressed"),
