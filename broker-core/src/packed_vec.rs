@@ -16,9 +16,6 @@ pub use row::Row;
 use table::Table;
 pub use table::Values;
 
-/// The number of rows that are packed together.
-const CHUNK_ROWS: usize = 256;
-
 /// A `Vec` that returns its rows by value. A short one, and the end of a long one, are as fast as a `Vec`.
 #[derive(Clone, Debug)]
 pub struct PackedVec<T> {
@@ -36,6 +33,9 @@ enum Chunk<T> {
 }
 
 impl<T: Row> PackedVec<T> {
+    /// The number of rows that are packed together.
+    const CHUNK_ROWS: usize = if T::PLAIN_ROWS < 256 { T::PLAIN_ROWS } else { 256 };
+
     /// An empty list.
     #[must_use]
     pub const fn new() -> PackedVec<T> {
@@ -48,7 +48,7 @@ impl<T: Row> PackedVec<T> {
 
     #[inline]
     fn tail_start(&self) -> usize {
-        self.chunks.len() * CHUNK_ROWS
+        self.chunks.len() * Self::CHUNK_ROWS
     }
 
     /// The number of rows.
@@ -91,8 +91,8 @@ impl<T: Row> PackedVec<T> {
 
     #[cold]
     fn pack_tail(&mut self) {
-        let count = (self.tail.len() - T::PLAIN_ROWS) / CHUNK_ROWS * CHUNK_ROWS;
-        for rows in self.tail[..count].chunks(CHUNK_ROWS) {
+        let count = (self.tail.len() - T::PLAIN_ROWS) / Self::CHUNK_ROWS * Self::CHUNK_ROWS;
+        for rows in self.tail[..count].chunks(Self::CHUNK_ROWS) {
             self.chunks.push(Chunk::Packed(pack(rows)));
         }
         self.tail.drain(..count);
@@ -122,9 +122,9 @@ impl<T: Row> PackedVec<T> {
 
     #[inline(never)]
     fn in_chunk(&self, index: usize) -> T {
-        match &self.chunks[index / CHUNK_ROWS] {
-            Chunk::Packed(table) => T::read(&mut table.row(index % CHUNK_ROWS)),
-            Chunk::Plain(rows) => rows[index % CHUNK_ROWS],
+        match &self.chunks[index / Self::CHUNK_ROWS] {
+            Chunk::Packed(table) => T::read(&mut table.row(index % Self::CHUNK_ROWS)),
+            Chunk::Plain(rows) => rows[index % Self::CHUNK_ROWS],
         }
     }
 
@@ -133,20 +133,23 @@ impl<T: Row> PackedVec<T> {
     pub fn get_mut(&mut self, index: usize) -> Option<&mut T> {
         match index.checked_sub(self.tail_start()) {
             Some(position) => self.tail.get_mut(position),
-            None => self.unpack(index / CHUNK_ROWS).get_mut(index % CHUNK_ROWS),
+            None => self.unpack(index / Self::CHUNK_ROWS).get_mut(index % Self::CHUNK_ROWS),
         }
     }
 
     #[inline(never)]
     fn unpack(&mut self, chunk: usize) -> &mut [T] {
         if matches!(self.chunks[chunk], Chunk::Packed(_)) {
-            if self.unpacked.len() > T::PLAIN_ROWS / CHUNK_ROWS + self.chunks.len() / 32
+            if self.unpacked.len() > T::PLAIN_ROWS / Self::CHUNK_ROWS + self.chunks.len() / 32
                 && let Some(oldest) = self.unpacked.pop_front()
                 && let Chunk::Plain(rows) = &self.chunks[oldest]
             {
                 self.chunks[oldest] = Chunk::Packed(pack(rows));
             }
-            self.chunks[chunk] = Chunk::Plain(self.range(chunk * CHUNK_ROWS..(chunk + 1) * CHUNK_ROWS).collect());
+            self.chunks[chunk] = Chunk::Plain(
+                self.range(chunk * Self::CHUNK_ROWS..(chunk + 1) * Self::CHUNK_ROWS)
+                    .collect(),
+            );
             self.unpacked.push_back(chunk);
         }
         match &mut self.chunks[chunk] {
@@ -204,8 +207,8 @@ impl<T: Row> PackedVec<T> {
     /// Drops the rows from `len` on.
     pub fn truncate(&mut self, len: usize) {
         if len < self.tail_start() {
-            let whole_chunks = len / CHUNK_ROWS;
-            self.tail = self.range(whole_chunks * CHUNK_ROWS..len).collect();
+            let whole_chunks = len / Self::CHUNK_ROWS;
+            self.tail = self.range(whole_chunks * Self::CHUNK_ROWS..len).collect();
             self.chunks.truncate(whole_chunks);
             self.unpacked.retain(|chunk| *chunk < whole_chunks);
         }
@@ -303,7 +306,7 @@ mod tests {
     #[test]
     fn a_sorted_list_is_searched_in_its_chunks_and_its_tail() {
         let mut list = PackedVec::from_iter((0..5_000u64).map(|index| 2 * index));
-        for len in [5_000, 4 * CHUNK_ROWS] {
+        for len in [5_000, 1_024] {
             list.truncate(len);
             for index in 0..=len {
                 assert_eq!(list.partition_point(|row| *row < 2 * index as u64), index);

@@ -47,9 +47,10 @@ enum BatchKind {
 /// The batches of a segment, in order.
 pub(super) type BatchEntries = PackedVec<BatchEntry>;
 
+// A broker may have thousands of logs, and readers that keep up need few entries of each.
 crate::row!(struct BatchEntry {
     base_offset, last_offset, position, max_timestamp, producer_id, size, crc, leader_epoch, base_sequence, producer_epoch, kind,
-});
+}, plain_rows = 64);
 
 impl Row for BatchKind {
     fn write(self, values: &mut Vec<i64>) {

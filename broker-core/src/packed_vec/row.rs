@@ -82,6 +82,9 @@ row!(struct EndTxnMarker { committed, coordinator_epoch });
 macro_rules! integer_rows {
     ($($integer:ty),*) => {$(
         impl Row for $integer {
+            // Packing a short list of single numbers would save little.
+            const PLAIN_ROWS: usize = 1 << 14;
+
             #[inline]
             fn write(self, values: &mut Vec<i64>) {
                 values.push(self as i64);

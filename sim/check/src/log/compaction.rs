@@ -76,7 +76,10 @@ fn check_batch(scene: &mut Scene<'_>, replica: ReplicaRef<'_>, batch: &RecordBat
     let mut left = records().skip_while(|record| record.offset < start).peekable();
     let wrong = |offset: Offset| {
         let committed = ledger.at(offset).filter(|committed| committed.visible)?;
-        let is_same = |of: &RecordView<'_>| fingerprint(of.key, of.value, &of.headers) == committed.fingerprint;
+        let is_same = |of: &RecordView<'_>| {
+            let (_, fingerprint) = ledger.identity.of(None, fingerprint(of.key, of.value, &of.headers));
+            fingerprint == committed.fingerprint
+        };
         let wrong = match left.next_if(|record| record.offset == offset) {
             Some(record) if !is_same(&record) => (Check::C2, "compaction changed a record"),
             _ if committed.epoch != batch.leader_epoch() => {

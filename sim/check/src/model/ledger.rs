@@ -15,7 +15,7 @@ use sim_history::steps::Steps;
 use crate::history::{At, SimTime};
 use crate::model::keys::Keys;
 use crate::model::mirror::{Batch, Kind, Mirror, count_below};
-use crate::model::records::{Committed, Records, Stage, Uids, decode};
+use crate::model::records::{Committed, Identity, Records, Stage, Uids, decode};
 use crate::model::replica_set::ReplicaSet;
 use crate::model::transaction_index::{Marker, Status, TransactionIndex};
 use crate::model::witness::Note;
@@ -41,6 +41,7 @@ pub(crate) struct Ledger {
     pub starts: Steps,
     /// When compaction first removed each record, in that order.
     pub compacted: PackedVec<(SimTime, Offset)>,
+    pub identity: Identity,
     /// The keys of its records, if the partition is compacted.
     pub keys: Option<Keys>,
     pub transactions: TransactionIndex,
@@ -70,7 +71,7 @@ pub(crate) struct Commit {
     pub isr: ReplicaSet,
 }
 
-row!(struct Commit { at, isr });
+row!(struct Commit { at, isr }, plain_rows = 256);
 
 /// Batches that were committed and then lost.
 pub(crate) struct Version {
@@ -163,7 +164,7 @@ impl Ledger {
         records.append(&batch, |records| {
             match (self.version_with(self.batches.len(), &batch), content) {
                 (Some(version), _) => records.extend(version.records.between(batch.base, batch.next)),
-                (None, Some(content)) => decode(content, self.uids.as_ref(), records),
+                (None, Some(content)) => decode(content, self.uids.as_ref(), self.identity, records),
                 (None, None) => {}
             }
         });
@@ -329,7 +330,7 @@ impl Ledger {
         };
         version.records.append(&batch, |records| {
             if let Some(content) = content {
-                decode(content, self.uids.as_ref(), records);
+                decode(content, self.uids.as_ref(), self.identity, records);
             }
         });
         if let Some(keys) = &mut self.keys {

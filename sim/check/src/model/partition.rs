@@ -13,6 +13,7 @@ use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName,
 use super::damage::Damage;
 use super::late_expansion::DroppedExpansions;
 use super::reassignments::Moves;
+use super::records::Identity;
 use super::{
     Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uids_of,
 };
@@ -166,7 +167,7 @@ pub(crate) struct LeaderAppend {
     pub next: Offset,
 }
 
-row!(struct LeaderAppend { at, slot, epoch, base, next });
+row!(struct LeaderAppend { at, slot, epoch, base, next }, plain_rows = 128);
 
 /// A crash took records from one replica.
 #[derive(Clone, Copy)]
@@ -266,6 +267,9 @@ impl Partition {
         self.is_internal = self.is_transaction_log || self.is_share_log || topic.name == TopicName::CONSUMER_OFFSETS;
         if self.ledger.batches.is_empty() {
             self.ledger = Ledger::of(kafka::compacts(topic.promise.cleanup_policy));
+        }
+        if self.is_internal && self.ledger.batches.is_empty() {
+            self.ledger.identity = Identity::Short;
         }
     }
 

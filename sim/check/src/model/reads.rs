@@ -268,8 +268,9 @@ impl Model {
 
 /// Marks a polled record as observed. Returns false if it was never committed at its offset.
 fn observe(ledger: &mut Ledger, record: &PolledRecord) -> bool {
+    let (uid, fingerprint) = ledger.identity.of(record.uid, record.fingerprint);
     let mark = |committed: Option<&mut Committed>| {
-        let polled = (record.uid, record.fingerprint, record.leader_epoch);
+        let polled = (uid, fingerprint, record.leader_epoch);
         let same = committed.filter(|of| of.visible && (of.uid, of.fingerprint, of.epoch) == polled);
         same.map(|committed| committed.observed = true).is_some()
     };

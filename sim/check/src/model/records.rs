@@ -32,6 +32,28 @@ const FORGOTTEN: Committed = Committed {
 /// By leader epoch and base offset.
 pub(crate) type Uids = BTreeMap<(LeaderEpoch, Offset), Uid>;
 
+/// How the records of a partition are told apart.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum Identity {
+    /// By their uids and fingerprints.
+    #[default]
+    Full,
+    /// By one byte of their fingerprints. That suits internal topics, whose records have no uids, and of which the
+    /// offsets topic has one for each partition of each commit.
+    Short,
+}
+
+impl Identity {
+    /// What is kept of a record's uid and fingerprint.
+    #[inline]
+    pub fn of(self, uid: Option<Uid>, fingerprint: u32) -> (Option<Uid>, u32) {
+        match self {
+            Identity::Full => (uid, fingerprint),
+            Identity::Short => (None, fingerprint & 0xff),
+        }
+    }
+}
+
 /// A committed record.
 #[derive(Clone, Copy)]
 pub(crate) struct Committed {
@@ -53,7 +75,7 @@ pub(crate) struct Committed {
     pub stage: Stage,
 }
 
-row!(struct Committed { uid, fingerprint, epoch, visible, is_probe, is_removed, observed, status, stage });
+row!(struct Committed { uid, fingerprint, epoch, visible, is_probe, is_removed, observed, status, stage }, plain_rows = 4_096);
 row!(
     enum Stage {
         Committed,
@@ -194,12 +216,12 @@ pub(crate) fn tally(records: impl Iterator<Item = Committed>) -> (u64, Count) {
 /// The uid at each offset of a batch.
 pub(crate) fn uids_of(batch: &RecordBatch, uids: Option<&Uids>) -> Vec<Option<Uid>> {
     let mut records = Vec::new();
-    decode(batch, uids, &mut records);
+    decode(batch, uids, Identity::Full, &mut records);
     records.iter().map(|record| record.uid).collect()
 }
 
 /// Appends the records of `batch` as far as they can be read.
-pub(super) fn decode(batch: &RecordBatch, uids: Option<&Uids>, records: &mut Vec<Committed>) {
+pub(super) fn decode(batch: &RecordBatch, uids: Option<&Uids>, identity: Identity, records: &mut Vec<Committed>) {
     let (epoch, visible) = (batch.leader_epoch(), !batch.is_control());
     let Ok(batch) = batch.decompressed(CODECS) else { return };
     let before = records.len() as i64 - batch.base_offset().0;
@@ -208,12 +230,14 @@ pub(super) fn decode(batch: &RecordBatch, uids: Option<&Uids>, records: &mut Vec
     for record in batch.views() {
         let Ok(record) = record else { return };
         records.resize((record.offset.0 + before) as usize, Committed::gap(epoch));
+        let uid = match first {
+            None => mark::uid_of(record.value, &record.headers),
+            Some(first) => first.map(|first| Uid(first.0 + (record.offset.0 - base.0) as u64)),
+        };
+        let (uid, fingerprint) = identity.of(uid, fingerprint(record.key, record.value, &record.headers));
         records.push(Committed {
-            uid: match first {
-                None => mark::uid_of(record.value, &record.headers),
-                Some(first) => first.map(|first| Uid(first.0 + (record.offset.0 - base.0) as u64)),
-            },
-            fingerprint: fingerprint(record.key, record.value, &record.headers),
+            uid,
+            fingerprint,
             epoch,
             visible,
             is_probe: first.is_none() && mark::is_probe(&record.headers),

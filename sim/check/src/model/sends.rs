@@ -191,7 +191,7 @@ pub(crate) struct Ack {
     pub acks: Acks,
 }
 
-row!(struct Ack { at, partition, offset, acks });
+row!(struct Ack { at, partition, offset, acks }, plain_rows = 1 << 14);
 
 impl Sends {
     /// No sends yet.

@@ -256,9 +256,10 @@ impl Model {
             epoch: term.map_or(LeaderEpoch::NONE, |term| term.leader_epoch),
         };
         if let Some((partition, offset, stored_at)) = commit_of(event) {
+            let stored_at = self.place_of(stored_at.0).map(|log| (log as u32, stored_at.1));
             let log = self.place_of(partition).map(|log| &self.partitions[log]);
             let group = &mut self.groups.list[index];
-            group.offsets.push(partition, commit(Some(offset), Some(stored_at)));
+            group.offsets.push(partition, commit(Some(offset), stored_at));
             return group.work.committed(log, partition, offset);
         }
         // A member takes over a recreated partition by its name, also in a generation that has no assignment yet.

@@ -13,6 +13,8 @@ use crate::model::witness::Line;
 
 /// At least this many commits and requests are kept for each partition.
 const KEPT: usize = 512;
+/// Older commits are dropped this many at a time.
+const DROPPED: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct Offsets {
@@ -32,8 +34,8 @@ pub(crate) struct OffsetCommit {
     pub at: At,
     /// `None` if it expired or its topic was deleted.
     pub offset: Option<Offset>,
-    /// Where it is in the offsets topic; unknown for a removal.
-    pub stored_at: Option<(TopicPartition, Offset)>,
+    /// The model's index of its partition of the offsets topic, and its offset there. It is unknown for a removal.
+    pub stored_at: Option<(u32, Offset)>,
     /// The coordinator's term and leader epoch; 0 and none if it had not loaded the group.
     pub term: u32,
     pub epoch: LeaderEpoch,
@@ -80,14 +82,14 @@ impl OffsetCommit {
 
     /// Whether the replica of the offsets topic on `node` has it.
     pub fn is_on(&self, model: &Model, node: NodeId) -> bool {
-        let log = self.stored_at.and_then(|(log, _)| model.find(log));
+        let log = self.stored_at.map(|(log, _)| &model.partitions[log as usize]);
         let replica = log.and_then(|log| log.replicas.iter().find(|replica| replica.node == node));
         replica.is_some_and(|replica| self.is_among(replica.mirror.batches()))
     }
 
     /// Whether it is below the high watermark of the offsets topic, or was before a loss.
     pub fn is_replicated(&self, model: &Model) -> bool {
-        let log = self.stored_at.and_then(|(log, _)| model.find(log));
+        let log = self.stored_at.map(|(log, _)| &model.partitions[log as usize]);
         log.is_some_and(|log| {
             self.is_among(&log.ledger.batches) || log.ledger.versions.iter().any(|lost| self.is_among(&lost.batches))
         })
@@ -96,7 +98,7 @@ impl OffsetCommit {
     /// When the high watermark of the offsets topic passed it, unless it has been lost since.
     pub fn replicated_at(&self, model: &Model) -> Option<At> {
         let (log, offset) = self.stored_at?;
-        let ledger = &model.find(log)?.ledger;
+        let ledger = &model.partitions[log as usize].ledger;
         let commit = ledger.commits.get(ledger.count_below(offset))?;
         self.is_among(&ledger.batches).then_some(commit.at)
     }
@@ -224,8 +226,10 @@ impl Offsets {
             commits[end - 1] = commit;
             return;
         }
-        if commits.len() == 2 * KEPT {
-            commits.drain(..KEPT);
+        if commits.len() == KEPT + DROPPED {
+            commits.drain(..DROPPED);
+        } else if commits.len() == KEPT {
+            commits.reserve_exact(DROPPED);
         }
         commits.push(commit);
     }
@@ -235,7 +239,13 @@ impl Offsets {
         let (key, place) = ((offset, node), requests.place_of((offset, node)));
         match requests.offsets.get_mut(place) {
             Some((known, when)) if *known == key => *when = at,
-            _ => requests.offsets.insert(place, (key, at)),
+            _ => {
+                // One more would double the capacity.
+                if requests.offsets.len() == KEPT {
+                    requests.offsets.reserve_exact(1);
+                }
+                requests.offsets.insert(place, (key, at));
+            }
         }
         if self.failed_in == Some(at.step) {
             requests.retried.insert(offset);

@@ -64,7 +64,7 @@ pub(crate) struct Mark {
     awaits_retry: bool,
 }
 
-row!(struct Mark { uid, node, stint, attempt, ended, flags, awaits_retry });
+row!(struct Mark { uid, node, stint, attempt, ended, flags, awaits_retry }, plain_rows = 256);
 row!(newtype Flags);
 
 impl Mark {
