@@ -53,7 +53,7 @@ pub(super) fn read(name: &str, text: &str) -> Result<Scenario, Refusal> {
 /// The text of one seed's scenario. Default limits are left out, so that they follow a change of `duration`.
 pub(super) fn write(case: &Scenario) -> String {
     let text = case.write().concise().trim_start().to_owned();
-    let limits = format!("\n[limits]\n{}", case.limits.write(Duration::ZERO, 0).concise());
+    let limits = format!("\n[limits]\n{}", case.limits.write(Duration::ZERO, false).concise());
     let shorter = text.replacen(&limits, "", 1);
     match read(&case.name, &shorter) {
         Ok(scenario) if scenario.limits == case.limits => shorter,

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use super::producers::ProducerGroup;
+use super::topic::Topic;
 use crate::toml_file::section::{plain, section};
 
 const GIB: u64 = 1 << 30;
@@ -10,15 +11,16 @@ const MIN_EVENTS: u64 = 50_000_000;
 /// An idle cluster takes about 70 events a second, and each idle consumer a few more.
 const EVENTS_PER_SECOND: u64 = 2_000;
 
-/// The size of all values that the producers send, at their highest rates.
-pub(super) fn sent_bytes(producers: &[ProducerGroup], duration: Duration) -> u64 {
+/// Whether a trial needs more memory than most: for the producers' values at their highest rates, or for its partitions.
+pub(super) fn is_large(topics: &[Topic], producers: &[ProducerGroup], duration: Duration) -> bool {
     let bytes = |group: &ProducerGroup| group.highest_rate() * f64::from(group.count) * f64::from(group.record_size);
-    (producers.iter().map(bytes).sum::<f64>() * duration.as_secs_f64()) as u64
+    let partitions: u64 = topics.iter().map(|topic| u64::from(topic.partitions)).sum();
+    producers.iter().map(bytes).sum::<f64>() * duration.as_secs_f64() > GIB as f64 || partitions > 1_000
 }
 
 section! {
     /// Where a trial is cut off: beyond any of these it is inconclusive. By default they are generous, but a stalled run ends.
-    pub struct Limits(planned: Duration, sent_bytes: u64) is LIMITS {
+    pub struct Limits(planned: Duration, is_large: bool) is LIMITS {
         name: "limits",
         meaning: "limits at which a trial is stopped as inconclusive",
         rules: &[],
@@ -31,8 +33,8 @@ section! {
         key("records", Whole(1, u64::MAX), Value("5_000_000"), "records sent");
     sim_time: Duration => plain().or(planned.saturating_mul(2)),
         key("sim_time", PositiveDuration, Words("twice duration and settle together"), "simulated time altogether");
-    memory: u64 => plain().or(if sent_bytes > GIB { 3 * GIB } else { GIB }),
-        key("memory", Bytes(1, u64::MAX), Words("1 GiB, or 3 GiB if the producers send more than 1 GiB"),
+    memory: u64 => plain().or(if is_large { 3 * GIB } else { GIB }),
+        key("memory", Bytes(1, u64::MAX), Words("1 GiB; 3 GiB if the producers send more than 1 GiB, or with over 1,000 partitions"),
             "bytes of logs and history that are held at one time");
     busy: Option<Duration>,
         key("busy", PositiveDuration, Words("10 s"),

@@ -322,8 +322,8 @@ section! {
         key("nemesis", Table(&nemesis::NEMESIS), Words("none: only the fixed faults"),
             "random faults, which differ from seed to seed");
     limits: Limits => table(
-        |table| Limits::read(table, duration + settle, limits::sent_bytes(&producers, duration)),
-        |limits| limits.write(duration + settle, limits::sent_bytes(&producers, duration)),
+        |table| Limits::read(table, duration + settle, limits::is_large(&topics, &producers, duration)),
+        |limits| limits.write(duration + settle, limits::is_large(&topics, &producers, duration)),
     ),
         key("limits", Table(&limits::LIMITS), Value("{}"), "limits at which a trial is stopped as inconclusive");
     failure: Option<Failure> => optional(Failure::read, Failure::write),
