@@ -173,8 +173,8 @@ pub(crate) fn run_planned(
     plan: FaultPlan,
     wanted: Wanted<'_>,
 ) -> Outcome {
-    let (mut outcome, is_long) = run_attending(scenario, own, seed, plan, wanted, &[]);
-    if is_long
+    let (mut outcome, skips_events) = run_attending(scenario, own, seed, plan, wanted, &[]);
+    if skips_events
         && let Some((record, timeline)) = outcome.record.as_ref().zip(outcome.timeline.as_ref())
         && let Some(moments) = timeline::missing_moments(record, timeline)
     {
@@ -202,7 +202,7 @@ fn run_attending(
     // A trace and a user's code would notice a second run.
     let can_repeat = !wanted.trace && own.programs.is_empty() && own.checks.is_none();
     let timeline = observers.timeline.as_mut().filter(|_| can_repeat);
-    let is_long = timeline.is_some_and(|timeline| timeline.skip_quiet_spans(scenario, &plan, moments));
+    let skips_events = timeline.is_some_and(|timeline| timeline.skip_quiet_spans(scenario, &plan, moments));
     let is_logged = observers.timeline.is_some() && !own.programs.is_empty();
     let run = || simulate(scenario, own.programs, seed, &plan, wanted, observers);
     let (mut ran, logged) = if is_logged {
@@ -219,7 +219,7 @@ fn run_attending(
         Guests::None
     };
     let outcome = conclude(scenario, guests, &names, (seed, plan), wanted, ran, None);
-    (outcome, is_long)
+    (outcome, skips_events)
 }
 
 /// Gives the findings about real programs their identities.

@@ -1,9 +1,9 @@
-//! When the timeline of a long trial records routine events.
+//! When a timeline records routine events.
 //!
 //! A report shows a few thousand of them, near faults and findings. Copying all others only to drop them would take a
 //! quarter of the trial's time.
 
-use core::ops::Range;
+use core::ops::{Range, RangeInclusive};
 use core::time::Duration;
 
 use crate::faults::PlannedFault;
@@ -11,8 +11,9 @@ use crate::history::{At, SimTime};
 
 /// A cluster has started by this time, even if no record has been sent and no fault has begun.
 pub(super) const START_UP: Duration = Duration::from_secs(5);
-/// About how many events are recorded before and after each moment of interest.
-const MARGIN_EVENTS: u64 = 20_000;
+/// About how many events are recorded before and after each moment of interest. Within these bounds, it is a fiftieth
+/// of the trial's.
+const MARGIN_EVENTS: RangeInclusive<u64> = 2_000..=20_000;
 
 pub(super) struct Attention {
     /// The time that [`MARGIN_EVENTS`] take.
@@ -36,7 +37,8 @@ impl Attention {
     /// Records during the faults of `plan`, at the times in `also`, and from the end of `duration` on. The trial is
     /// expected to have that many `events`.
     pub fn planned(duration: Duration, events: u64, plan: &[PlannedFault], also: &[At]) -> Attention {
-        let margin = duration / (events / MARGIN_EVENTS).clamp(1, u32::MAX.into()) as u32;
+        let margin_events = (events / 50).clamp(*MARGIN_EVENTS.start(), *MARGIN_EVENTS.end());
+        let margin = duration / (events / margin_events).clamp(1, u32::MAX.into()) as u32;
         let with_margins = |from: Duration, length: Duration| {
             SimTime::after(from.saturating_sub(margin))..SimTime::after(from + length + margin)
         };

@@ -1,4 +1,4 @@
-//! Whether the timeline of a long trial lacks the routine events that would explain its findings.
+//! Whether a timeline lacks the routine events that would explain its findings.
 
 use reports::record::RunRecord;
 use reports_html::timeline::{Kind, Timeline};
@@ -16,9 +16,10 @@ pub(super) fn is_recorded(observed: Observed<'_>, at: At) -> bool {
     recent.any(|item| item.kind == Kind::Message)
 }
 
-/// The moments of a failed trial's findings and of their witnesses, unless the timeline has the routine events of all.
+/// The moments of a trial's findings and of their witnesses, unless the timeline has the routine events of all.
 pub(crate) fn missing_moments(record: &RunRecord, timeline: &Timeline) -> Option<Vec<At>> {
-    if record.verdict.is_as_expected() {
+    // A second run of a long trial is worth its time only for a failure.
+    if record.verdict.is_as_expected() && record.events > super::LONG_TRIAL_EVENTS {
         return None;
     }
     let mut moments = Vec::new();

@@ -2,7 +2,7 @@
 //!
 //! While the trial runs, a [`Recorder`] only copies what it observes: which events matter is not known until the checks
 //! have finished. It then finds each finding's [`focus`], [`select`]s the events near it, and puts only those into words.
-//! In a long trial, it copies routine events only while it pays [`attention`].
+//! It copies routine events only while it pays [`attention`].
 
 mod attention;
 mod build;
@@ -49,6 +49,8 @@ const MEMORY: u64 = 96 << 20;
 const LONG_TRIAL_MEMORY: u64 = 8 << 20;
 /// A trial is long if it is expected to have more events than this.
 const LONG_TRIAL_EVENTS: u64 = 1_000_000;
+/// With fewer events than this, a trial records them all.
+const TINY_TRIAL_EVENTS: u64 = 10_000;
 
 /// Exchanges have no ids. A connection has one at a time.
 const EXCHANGE: RequestId = RequestId(u64::MAX);
@@ -113,11 +115,11 @@ impl Recorder {
         }
     }
 
-    /// If the trial is long, skips the routine events that are far from its faults, from other changes, and from
-    /// `moments`. Returns whether it is.
+    /// Unless the trial is tiny, skips the routine events that are far from its faults, from other changes, and from
+    /// `moments`. Returns whether it does.
     pub(crate) fn skip_quiet_spans(&mut self, scenario: &Scenario, plan: &[PlannedFault], moments: &[At]) -> bool {
         let events = cost::estimate(scenario).events;
-        if events <= LONG_TRIAL_EVENTS {
+        if events <= TINY_TRIAL_EVENTS {
             return false;
         }
         self.attention = Attention::planned(scenario.duration, events, plan, moments);
