@@ -38,9 +38,22 @@ pub(crate) fn backlog(model: &Model, group: &Group, partition: &Partition) -> Op
 pub(super) fn unreached_activation(model: &Model, id: &GroupId) -> Option<u64> {
     let (group, workers) = (model.groups.named(&id.0)?, model.groups.workers.at_zero(id)?);
     let threshold = workers.autoscale.as_ref()?.activation_lag_threshold;
-    let lag =
-        |partition: &Partition| partition.ledger.end().0 - group.position(partition.id).map_or(0, |offset| offset.0);
-    (partitions(model, workers).map(lag).sum::<i64>() <= threshold as i64).then_some(threshold)
+    let lags = partitions(model, workers).map(|partition| lag(group, partition));
+    (lags.sum::<i64>() <= threshold as i64).then_some(threshold)
+}
+
+/// A group's lag in a partition, without the probes and the markers that follow them.
+fn lag(group: &Group, partition: &Partition) -> i64 {
+    let (position, end) = (
+        group.position(partition.id).unwrap_or(Offset::ZERO),
+        partition.ledger.end(),
+    );
+    let since_probe = partition
+        .ledger
+        .records
+        .between(position, end)
+        .skip_while(|record| !record.is_probe);
+    end.0 - position.0 - since_probe.filter(|record| record.is_probe || !record.visible).count() as i64
 }
 
 /// The partitions that these workers read.
