@@ -112,6 +112,20 @@ fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
     assert!(outcome.findings.allowed(sim::verdict::Check::TerminalOutcome) > 0);
 }
 
+/// Probes lift the lag of a group at zero above its threshold. A worker that commits before processing gives records
+/// back, and another finds its committed offset beyond the log.
+#[test]
+fn more_files_with_autoscalers_that_had_false_alarms() {
+    for seed in [800_287, 800_292, 800_135, 800_152] {
+        run(
+            &load(&ordinary::scenario_with_autoscalers(seed)),
+            seed,
+            Wanted::default(),
+        )
+        .assert_pass();
+    }
+}
+
 #[test]
 #[ignore = "long"]
 fn many_files_with_autoscalers_have_no_violation() {

@@ -24,8 +24,9 @@ use crate::verdict::{Check, Clause, Count, Ruling};
 pub(crate) struct Reprocessing {
     /// The error with which each consumer's commit of each partition last failed.
     errors: SortedMap<(NodeId, TopicPartition), ErrorCode>,
-    /// The highest commit that had been acknowledged when each consumer last took a position in each partition.
-    acked_at_move: SortedMap<(NodeId, TopicPartition), Offset>,
+    /// The highest and the latest commit that had been acknowledged when each consumer last took a position in each
+    /// partition.
+    acked_at_move: SortedMap<(NodeId, TopicPartition), (Offset, Offset)>,
 }
 
 impl Rule for Reprocessing {
@@ -40,7 +41,7 @@ impl Rule for Reprocessing {
     fn position_reset(&mut self, scene: &mut Scene<'_>, model: &Model, fact: &PositionReset) {
         let group = model.groups.of_member(scene.node);
         let progress = group.and_then(|group| group.work.of(fact.partition));
-        let acked = progress.map_or(Offset::ZERO, |progress| progress.acked.0);
+        let acked = progress.map(|progress| progress.acked).unwrap_or_default();
         self.acked_at_move.insert((scene.node, fact.partition), acked);
     }
 
@@ -107,8 +108,14 @@ impl Reprocessing {
             _ if rejoins_in_background && progress.is_from_earlier_stint(node, offset) => false,
             // The commit that precedes this second processing does not count.
             Some(CommitMode::Before) => {
-                let acked = self.acked_at_move.get(&(node, partition));
-                offset < progress.acked.0 && acked.is_none_or(|acked| offset < *acked) && cause != Clause::OffsetExpired
+                let (highest, latest) = *self.acked_at_move.get(&(node, partition)).unwrap_or(&progress.acked);
+                // A worker that gives a record back commits a lower offset, and may process it although its next commit fails.
+                let mut commits = group.offsets.of(partition).iter();
+                let when_finished = commits
+                    .rfind(|commit| commit.at <= first.ended)
+                    .and_then(|commit| commit.offset);
+                let stood = offset < latest || Some(offset) < when_finished;
+                offset < highest.min(progress.acked.0) && stood && moved.is_none()
             }
             // These commit what they have processed when they revoke a partition.
             Some(CommitMode::After | CommitMode::Auto)

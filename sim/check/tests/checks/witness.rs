@@ -300,3 +300,31 @@ fn failed_sends_state_their_error_and_date_from_the_first() {
         fail b c";
     insta::assert_snapshot!(first(script, PLAIN, Check::FailedSends));
 }
+
+#[test]
+fn a_worker_that_commits_first_repeats_a_record_only_if_it_has_given_it_back() {
+    let before = || Contract {
+        work: Some(Work {
+            commit: CommitMode::Before,
+            ..WORK
+        }),
+        ..PLAIN
+    };
+    for (lower_commit, violations) in [("w1 commits 0 1 1", 0), ("", 1)] {
+        let worked = WORKED.replace("w1 commits 0 1 1", lower_commit);
+        let worked = worked.replace("w1 does a@0", "w1 commits 0 2 1\nw1 does a@0");
+        let script = format!(
+            "{BEGIN}{worked}
+            kill 301
+            remove w1 SessionTimeout
+            group Reconciling 2 1
+            member w2 2 0
+            group Stable 2 1
+            w2 joins 0 1
+            w2 polls b@1
+            w2 works b@1"
+        );
+        let findings = judge(&script, before()).findings;
+        assert_eq!(findings.violations(Check::Reprocessed), violations, "{findings:#?}");
+    }
+}
