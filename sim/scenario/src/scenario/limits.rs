@@ -2,6 +2,9 @@
 
 use core::time::Duration;
 
+use broker_core::config::BrokerConfig;
+
+use super::Scenario;
 use super::producers::ProducerGroup;
 use super::topic::Topic;
 use crate::toml_file::section::{plain, section};
@@ -11,11 +14,34 @@ const MIN_EVENTS: u64 = 50_000_000;
 /// An idle cluster takes about 70 events a second, and each idle consumer a few more.
 const EVENTS_PER_SECOND: u64 = 2_000;
 
+/// Beyond this many partitions, a trial gets more memory, and each log less of it.
+const MANY_PARTITIONS: u64 = 1_000;
+const TAIL_CACHE_OF_MANY: u64 = 64 << 10;
+
+pub(super) fn partitions(topics: &[Topic]) -> u64 {
+    topics.iter().map(|topic| u64::from(topic.partitions)).sum()
+}
+
+impl Scenario {
+    /// `log.tail.cache.bytes` as the brokers get it. With the default, thousands of logs would never drop a batch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tail_cache_bytes(&self) -> u64 {
+        let configured = self.cluster.config.log_tail_cache_bytes;
+        let is_default = configured == BrokerConfig::default().log_tail_cache_bytes;
+        if is_default && partitions(&self.topics) > MANY_PARTITIONS {
+            TAIL_CACHE_OF_MANY
+        } else {
+            configured
+        }
+    }
+}
+
 /// Whether a trial needs more memory than most: for the producers' values at their highest rates, or for its partitions.
 pub(super) fn is_large(topics: &[Topic], producers: &[ProducerGroup], duration: Duration) -> bool {
     let bytes = |group: &ProducerGroup| group.highest_rate() * f64::from(group.count) * f64::from(group.record_size);
-    let partitions: u64 = topics.iter().map(|topic| u64::from(topic.partitions)).sum();
-    producers.iter().map(bytes).sum::<f64>() * duration.as_secs_f64() > GIB as f64 || partitions > 1_000
+    let sent_bytes = producers.iter().map(bytes).sum::<f64>() * duration.as_secs_f64();
+    sent_bytes > GIB as f64 || partitions(topics) > MANY_PARTITIONS
 }
 
 section! {

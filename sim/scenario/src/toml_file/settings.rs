@@ -76,6 +76,7 @@ pub fn note_of(key: &str) -> Option<&'static str> {
             "By default what is acknowledged may still be in the page cache: that a power loss of all replicas in sync takes \
              it (`lost-write`) is allowed. With 1 it never is.",
         ),
+        "log.tail.cache.bytes" => Some("Beyond 1,000 partitions, the default counts as 64 KiB."),
         "num.io.threads" | "num.network.threads" => Some(
             "It matters where `cluster.hardware` has `cores`: a broker without works on one request after the other.",
         ),

@@ -210,6 +210,7 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
     let voter = |voter| (voter, address::endpoint(voter, Listener::Controller));
     let voters: Vec<_> = voters(&scenario.cluster).into_iter().map(voter).collect();
     let cluster = scenario.cluster.clone();
+    let log_tail_cache_bytes = scenario.tail_cache_bytes();
     let quirks = scenario.quirk_set;
     let authorizer = scenario.node_authorizer();
     Box::new(move |new: NewNode| {
@@ -223,6 +224,7 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
         };
         let config = BrokerConfig {
             broker_rack: cluster.rack_of(new.id.0).map(str::to_owned),
+            log_tail_cache_bytes,
             ..cluster.config.clone()
         };
         let broker = Broker::new(new.now, server, config, quirks, new.random);

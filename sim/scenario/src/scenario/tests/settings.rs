@@ -332,3 +332,14 @@ fn only_kafka_3_9_has_a_message_format() {
         assert_eq!(parse("test", "test.toml", &text).is_ok(), is_valid, "{version}");
     }
 }
+
+#[test]
+fn many_partitions_shorten_the_tails_unless_the_file_sets_them() {
+    let tail = |partitions: u32, config: &str| {
+        let text = format!("topics = [{{ name = 't', partitions = {partitions} }}]\ncluster.config = {{ {config} }}");
+        read(&text).tail_cache_bytes()
+    };
+    assert_eq!(tail(1_000, ""), 4 << 20);
+    assert_eq!(tail(1_001, ""), 64 << 10);
+    assert_eq!(tail(1_001, "'log.tail.cache.bytes' = 1048576"), 1 << 20);
+}
