@@ -9,13 +9,20 @@ use std::collections::BTreeSet;
 
 use broker_core::config::AcksSetting;
 
+use super::limits::partitions;
 use super::{CommitMode, Scenario, Transactions, WorkerProgram};
 
 /// Events that one core handles in a second, in the dev build on a 2 GHz Xeon.
 const EVENTS_A_SECOND: f64 = 200_000.0;
 
 /// Offsets of commits that it handles in a second. A commit has one for each partition of its member.
-const OFFSETS_A_SECOND: f64 = 350_000.0;
+const OFFSETS_A_SECOND: f64 = 500_000.0;
+
+/// The state of more partitions than this exceeds the processor's caches, so events take longer in proportion.
+const CACHED_PARTITIONS: f64 = 800.0;
+
+/// They take at most this many times as long.
+const MAX_SLOWDOWN: f64 = 2.5;
 
 /// Events of a request that writes to three replicas.
 const REPLICATED_WRITE: f64 = 7.0;
@@ -39,7 +46,8 @@ pub struct Cost {
 #[must_use]
 pub fn estimate(scenario: &Scenario) -> Cost {
     let counts = counts(scenario);
-    let seconds = counts.events / EVENTS_A_SECOND + counts.seconds_of_offsets();
+    let slowdown = (partitions(&scenario.topics) as f64 / CACHED_PARTITIONS).clamp(1.0, MAX_SLOWDOWN);
+    let seconds = slowdown * counts.events / EVENTS_A_SECOND + counts.offsets / OFFSETS_A_SECOND;
     Cost {
         events: counts.events as u64,
         wall: Duration::from_secs_f64(seconds.min(1e12)),
@@ -69,8 +77,9 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub fn seconds_of_offsets(&self) -> f64 {
-        self.offsets / OFFSETS_A_SECOND
+    /// Whether the offsets of commits take a large part of the time.
+    pub fn has_costly_commits(&self) -> bool {
+        3.0 * self.offsets / OFFSETS_A_SECOND > self.events / EVENTS_A_SECOND
     }
 
     /// What the offsets topic and its history take.

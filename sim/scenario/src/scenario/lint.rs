@@ -270,7 +270,7 @@ impl Lint<'_> {
             let events = show_rounded(cost.events);
             let cpu = show_duration(Duration::from_secs(cost.wall.as_secs()));
             let message = format!("a trial has about {events} events and needs about {cpu} of CPU time");
-            if 3.0 * counts(self.scenario).seconds_of_offsets() > cost.wall.as_secs_f64() {
+            if counts(self.scenario).has_costly_commits() {
                 self.add("workers", message, FEWER_COMMITS);
             } else {
                 self.add("duration", message, "lower `duration` or `rate`, or raise `linger.ms`");

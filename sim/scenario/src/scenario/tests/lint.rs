@@ -523,3 +523,16 @@ fn what_kafka_go_does_not_read_and_does_not_drop() {
         )]],
     );
 }
+
+#[test]
+fn events_cost_more_among_thousands_of_partitions() {
+    let seconds_per_event = |partitions: &str| {
+        let cost = cost::estimate(&read(&file(&[&[
+            ("topics", partitions),
+            ("workers", "commit = 'auto'"),
+        ]])));
+        cost.wall.as_secs_f64() / cost.events as f64
+    };
+    let ratio = seconds_per_event("partitions = 1600") / seconds_per_event("partitions = 16");
+    assert!((1.99..2.01).contains(&ratio), "{ratio}");
+}
