@@ -144,7 +144,14 @@ impl Model {
             return;
         }
         let group = group.id.clone();
+        let is_from_deleted_topic = self
+            .find(fact.partition)
+            .is_some_and(|log| fact.from > Some(log.ledger.ever_end) && self.predecessors(log).next().is_some());
         match fact.cause {
+            // The member has received nothing from this log, so it gives up all records below its new position.
+            ResetCause::Truncated if is_from_deleted_topic => {
+                self.move_group(scene.at.time, &group, &[(fact.partition, fact.to)]);
+            }
             // These may lie beyond records that the group has received and not finished.
             ResetCause::Seek | ResetCause::Truncated => _ = self.positions.begin(&group, fact.partition, fact.to),
             ResetCause::NoPosition | ResetCause::OutOfRange | ResetCause::Committed | ResetCause::Recreated => {
