@@ -150,7 +150,7 @@ fn scalar(text: &str) -> String {
 /// Scaling rules, or one of their policies, as an inline table.
 fn table(node: &Node) -> String {
     let entries = node.entries().iter().filter_map(|(key, value)| match key.as_str() {
-        "policies" => Some(format!("{key} = {}", list(value.items().iter().map(table)))),
+        "policies" if !value.items().is_empty() => Some(format!("{key} = {}", list(value.items().iter().map(table)))),
         "stabilizationWindowSeconds" | "selectPolicy" | "type" | "value" | "periodSeconds" => {
             Some(format!("{key} = {}", scalar(value.text()?)))
         }

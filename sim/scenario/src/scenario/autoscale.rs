@@ -73,7 +73,12 @@ section! {
     select_policy: &'static str,
         key("selectPolicy", Word(&["Max", "Min", "Disabled"]), Value("\"Max\""), "which policy applies");
     policies: Vec<ScalingPolicy> => value(
-        |value| Some(value.tables().iter().map(ScalingPolicy::read).collect()),
+        |value| {
+            if value.list()?.is_empty() {
+                return value.reject("there is no policy", "add one, or remove `policies` for Kubernetes' defaults");
+            }
+            Some(value.tables().iter().map(ScalingPolicy::read).collect())
+        },
         |policies: &Vec<ScalingPolicy>| {
             let written = Vec::from_iter(policies.iter().map(|policy| policy.write().inline()));
             (!written.is_empty()).then(|| format!("[{}]", written.join(", ")))
