@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use core::borrow::Borrow;
+use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::{Deref, DerefMut, Index};
@@ -9,8 +10,12 @@ use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use super::{Entry, SortedMap};
 
-/// With this many hints for each entry, few keys share one.
-const HINTS_PER_ENTRY: usize = 4;
+/// With this many slots for each entry, few keys share one.
+const SLOTS_PER_ENTRY: usize = 4;
+
+/// The indexes of the last two keys that were searched for in one slot, the newer first. They are atomic so that a
+/// look-up can correct them while the map stays `Sync`.
+type Hints = [AtomicU32; 2];
 
 /// A [`SortedMap`] that remembers, by the hash of each key, where that key last was or belonged.
 ///
@@ -18,8 +23,8 @@ const HINTS_PER_ENTRY: usize = 4;
 /// may move entries, and colliding keys do no harm.
 pub struct IndexedMap<K, V> {
     map: SortedMap<K, V>,
-    /// Indexes of entries. They are atomic so that a look-up can correct them while the map stays `Sync`.
-    hints: Box<[AtomicU32]>,
+    /// Its length is 0 or a power of two.
+    hints: Box<[Hints]>,
 }
 
 impl<K, V> IndexedMap<K, V> {
@@ -83,8 +88,8 @@ impl<K: Ord, V> IndexedMap<K, V> {
         K: Hash,
     {
         let place = self.find(&key);
-        if place.is_err() && self.hints.len() <= self.map.len() * HINTS_PER_ENTRY {
-            self.hints = hints_for(2 * (self.map.len() + 1));
+        if place.is_err() && self.hints.len() <= self.map.len() * SLOTS_PER_ENTRY {
+            self.hints = hints_for(self.map.len() + 1);
         }
         let map = &mut self.map;
         Entry { map, key, place }
@@ -94,11 +99,11 @@ impl<K: Ord, V> IndexedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let mut hasher = FibonacciHasher(0);
+        let mut hasher = NeighbourHasher::default();
         key.hash(&mut hasher);
-        let slot = ((u128::from(hasher.0) * self.hints.len() as u128) >> 64) as usize;
-        if slot < self.hints.len() {
-            let index = self.hints[slot].load(Relaxed) as usize;
+        let slot = hasher.finish() as usize & self.hints.len().wrapping_sub(1);
+        if let Some([newer, _]) = self.hints.get(slot) {
+            let index = newer.load(Relaxed) as usize;
             if let Some((found, _)) = self.map.entries.get(index)
                 && found.borrow() == key
             {
@@ -113,30 +118,47 @@ impl<K: Ord, V> IndexedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let Some(hint) = self.hints.get(slot) else {
+        let Some([newer, older]) = self.hints.get(slot) else {
             return self.map.find(key);
         };
-        if let Some((before, after)) = self.map.entries.split_at_checked(hint.load(Relaxed) as usize)
-            && before.last().is_none_or(|(other, _)| other.borrow() < key)
-            && after.first().is_none_or(|(other, _)| key < other.borrow())
-        {
-            return Err(before.len());
+        let hinted = [older, newer].map(|hint| hint.load(Relaxed) as usize);
+        for index in hinted {
+            let Some((before, after)) = self.map.entries.split_at_checked(index) else {
+                continue;
+            };
+            match after.first().map(|(other, _)| key.cmp(other.borrow())) {
+                Some(Ordering::Equal) => return Ok(index),
+                Some(Ordering::Less) | None if before.last().is_none_or(|(other, _)| other.borrow() < key) => {
+                    return Err(index);
+                }
+                _ => {}
+            }
         }
         let found = self.map.find(key);
         let (Ok(index) | Err(index)) = found;
-        hint.store(index as u32, Relaxed);
+        older.store(newer.load(Relaxed), Relaxed);
+        newer.store(index as u32, Relaxed);
         found
     }
 }
 
-fn hints_for(entries: usize) -> Box<[AtomicU32]> {
-    (0..entries * HINTS_PER_ENTRY).map(|_| AtomicU32::new(0)).collect()
+fn hints_for(entries: usize) -> Box<[Hints]> {
+    let slots = match entries {
+        0 => 0,
+        _ => (entries * SLOTS_PER_ENTRY).next_power_of_two(),
+    };
+    (0..slots).map(|_| Hints::default()).collect()
 }
 
-/// Takes one multiplication a word, and spreads consecutive numbers evenly over the high bits.
-struct FibonacciHasher(u64);
+/// Mixes every word but the last, which it adds. Consecutive partitions of a topic therefore have their hints in the
+/// same cache line.
+#[derive(Default)]
+struct NeighbourHasher {
+    mixed: u64,
+    last: u64,
+}
 
-impl Hasher for FibonacciHasher {
+impl Hasher for NeighbourHasher {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
             self.write_u8(*byte);
@@ -155,7 +177,8 @@ impl Hasher for FibonacciHasher {
 
     #[inline]
     fn write_u64(&mut self, value: u64) {
-        self.0 = self.0.wrapping_add(value).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        self.mixed = self.mixed.wrapping_add(self.last).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        self.last = value;
     }
 
     /// Topic ids are random, so half of one will do.
@@ -169,8 +192,9 @@ impl Hasher for FibonacciHasher {
         self.write_u64(value as u64);
     }
 
+    #[inline]
     fn finish(&self) -> u64 {
-        self.0
+        (self.mixed >> 32).wrapping_add(self.last)
     }
 }
 
