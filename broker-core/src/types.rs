@@ -289,9 +289,18 @@ impl fmt::Debug for TopicPartition {
 macro_rules! name {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
-        #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[derive(Clone, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
+        #[allow(clippy::derived_hash_with_manual_eq, reason = "names are still equal if their texts are")]
         pub struct $name(pub Arc<str>);
+
+        impl PartialEq for $name {
+            /// Equal names are nearly always clones, and `Arc<str>` does not compare its pointers first.
+            #[inline]
+            fn eq(&self, other: &Self) -> bool {
+                Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
+            }
+        }
 
         impl From<&str> for $name {
             fn from(name: &str) -> Self {
