@@ -26,6 +26,7 @@ pub(crate) use format::Format;
 pub(crate) use partial::{PartialResponses, ResponseId};
 pub(crate) use sender::Sender;
 pub(crate) use state_log::{Election, StateLog};
+pub(crate) use writer::Encoded;
 
 /// What a coordinator must know of the cluster's topics.
 pub trait Topics {
@@ -62,12 +63,23 @@ pub trait Topics {
 /// The existing partition with the topic name and the index of this one. Kafka keeps offsets and transactions by name, so the id of a deleted
 /// topic stands for the topic that was created under its name.
 pub(crate) fn by_name(topics: &dyn Topics, partition: TopicPartition) -> Option<TopicPartition> {
-    let name = topics
-        .name(partition.topic)
-        .or_else(|| topics.deleted_name(partition.topic))?;
-    let (topic, count) = topics.topic(&name)?;
-    let exists = u32::try_from(partition.partition.0).is_ok_and(|index| index < count);
-    exists.then_some(TopicPartition { topic, ..partition })
+    each_by_name(topics)(partition)
+}
+
+/// [`by_name`] for the partitions of a request. It looks a topic up once for each run of its partitions.
+pub(crate) fn each_by_name(topics: &dyn Topics) -> impl FnMut(TopicPartition) -> Option<TopicPartition> {
+    let (mut last_id, mut current) = (None, None);
+    move |partition| {
+        if last_id.replace(partition.topic) != Some(partition.topic) {
+            let name = topics
+                .name(partition.topic)
+                .or_else(|| topics.deleted_name(partition.topic));
+            current = name.and_then(|name| topics.topic(&name));
+        }
+        let (topic, count) = current?;
+        let exists = u32::try_from(partition.partition.0).is_ok_and(|index| index < count);
+        exists.then_some(TopicPartition { topic, ..partition })
+    }
 }
 
 /// The coordinator of one partition, in one leader epoch.

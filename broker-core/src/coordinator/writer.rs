@@ -28,7 +28,15 @@ struct Pending {
 }
 
 /// The key and the value of a record.
-type Encoded = (Bytes, Option<Bytes>);
+pub(crate) trait Encoded {
+    fn key_and_value(&self) -> (&[u8], Option<&[u8]>);
+}
+
+impl Encoded for (Bytes, Option<Bytes>) {
+    fn key_and_value(&self) -> (&[u8], Option<&[u8]>) {
+        (&self.0, self.1.as_deref())
+    }
+}
 
 impl Writer {
     /// The writer of a log that ends at `end`.
@@ -59,7 +67,7 @@ impl Writer {
         &mut self,
         ctx: &mut Context<'_>,
         replicas: &mut Replicas,
-        records: impl ExactSizeIterator<Item = Encoded>,
+        records: impl ExactSizeIterator<Item = impl Encoded>,
     ) -> Result<Offset, ErrorCode> {
         let (base_offset, count) = (self.end, records.len());
         if count == 0 {
@@ -94,12 +102,12 @@ impl Writer {
     ///
     /// # Errors
     /// MESSAGE_TOO_LARGE if they do not fit.
-    pub fn build(
+    pub fn build<R: Encoded>(
         &self,
         ctx: &Context<'_>,
         replicas: &Replicas,
-        records: impl ExactSizeIterator<Item = Encoded>,
-    ) -> Result<(BatchBuilder, Vec<Encoded>), ErrorCode> {
+        records: impl ExactSizeIterator<Item = R>,
+    ) -> Result<(BatchBuilder, Vec<R>), ErrorCode> {
         let max_bytes = replicas
             .max_message_bytes(self.partition)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -166,6 +174,7 @@ impl Writer {
 /// The longest varints of a record's offset delta and timestamp delta together.
 const MAX_DELTA_BYTES: u64 = 15;
 
-fn push(batch: &mut BatchBuilder, now: Timestamp, (key, value): &Encoded) {
-    batch.push(now, Some(key), value.as_deref(), &[]);
+fn push(batch: &mut BatchBuilder, now: Timestamp, record: &impl Encoded) {
+    let (key, value) = record.key_and_value();
+    batch.push(now, Some(key), value, &[]);
 }

@@ -7,7 +7,7 @@ use core::ops::Range;
 use core::time::Duration;
 
 use super::{GroupRecord, Topics};
-use crate::coordinator::by_name;
+use crate::coordinator::each_by_name;
 use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetCommitRequest};
 use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::types::{GroupId, Offset, ProducerId, Timestamp, TopicPartition};
@@ -189,10 +189,11 @@ impl Offsets {
             records: Vec::with_capacity(request.partitions.len()),
             answers: Vec::with_capacity(request.partitions.len()),
         };
+        let mut by_name = each_by_name(topics);
         for (partition, position) in &request.partitions {
             let error = if position.metadata.len() > max_metadata {
                 ErrorCode::OffsetMetadataTooLarge
-            } else if let Some(partition) = by_name(topics, *partition) {
+            } else if let Some(partition) = by_name(*partition) {
                 let record = GroupRecord::offset_commit(&request.group, partition, Some((position.clone(), now)));
                 checked.records.push(record);
                 ErrorCode::None

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use core::time::Duration;
 
 use super::share_records::ShareGroupRecord;
+use crate::coordinator::Encoded;
 use crate::protocol::OffsetAndMetadata;
 use crate::types::{
     AssignorName, GroupEpoch, GroupId, GroupInstanceId, MemberId, Timestamp, TopicId, TopicName, TopicPartition,
@@ -208,6 +209,19 @@ const NONE: u8 = 0;
 /// Postcard's byte for `Some`.
 const SOME: u8 = 1;
 
+/// A record's key, one byte that says whether a value follows, and the value.
+pub(super) struct Serialized {
+    bytes: Vec<u8>,
+    key_len: usize,
+}
+
+impl Encoded for Serialized {
+    fn key_and_value(&self) -> (&[u8], Option<&[u8]>) {
+        let (key, rest) = self.bytes.split_at(self.key_len);
+        (key, rest.strip_prefix(&[SOME]))
+    }
+}
+
 impl GroupRecord {
     pub(super) fn offset_commit(
         group: &GroupId,
@@ -306,20 +320,25 @@ impl GroupRecord {
     /// Key and value of the log record; no value for a tombstone.
     #[must_use]
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
-        const FITS: &str = "a record is always serialisable into memory";
-        // A tombstone is the key, and one byte that says that no value follows.
-        let tombstone: usize = match self {
-            // There is one for each partition of each commit, so it is not copied. The index of the variant takes a byte.
-            GroupRecord::OffsetCommit { group, partition, .. } => {
-                postcard::serialize_with_flavor(&(0_u8, group, partition, NONE), Size::default())
-            }
-            _ => postcard::serialize_with_flavor(&self.tombstone(), Size::default()),
-        }
-        .expect(FITS);
-        let mut whole = Bytes::from(postcard::to_extend(self, Vec::with_capacity(tombstone + 64)).expect(FITS));
-        let key = whole.split_to(tombstone - 1);
+        let Serialized { bytes, key_len } = self.serialized();
+        let mut whole = Bytes::from(bytes);
+        let key = whole.split_to(key_len);
         let value = (whole[0] == SOME).then(|| whole.slice(1..));
         (key, value)
+    }
+
+    /// The same for the log's writer, which only copies the bytes.
+    pub(super) fn serialized(&self) -> Serialized {
+        const FITS: &str = "a record is always serialisable into memory";
+        let bytes = postcard::to_extend(self, Vec::with_capacity(self.group().0.len() + 64)).expect(FITS);
+        let key_len = match self {
+            // There is one for each partition of each commit, so it is not copied.
+            GroupRecord::OffsetCommit { value, .. } => {
+                bytes.len() - postcard::serialize_with_flavor(value, Size::default()).expect(FITS)
+            }
+            _ => postcard::serialize_with_flavor(&self.tombstone(), Size::default()).expect(FITS) - 1,
+        };
+        Serialized { bytes, key_len }
     }
 
     /// The record of a key and a value.

@@ -386,7 +386,9 @@ fn positions(step: &Step<'_>, position_of: impl Fn(&Assigned) -> Option<Position
         };
         Some((partition.id()?, stored))
     };
-    step.assigned.iter().filter_map(position).collect()
+    let mut offsets = Offsets::with_capacity(step.assigned.iter().size_hint().0);
+    offsets.extend(step.assigned.iter().filter_map(position));
+    offsets
 }
 
 fn offsets_of(offsets: &[(TopicPartition, OffsetAndMetadata)]) -> Vec<(TopicPartition, Offset)> {

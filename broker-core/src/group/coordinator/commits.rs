@@ -1,10 +1,11 @@
 //! OffsetCommit and OffsetFetch.
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::answers;
 use super::shard::{Host, OffsetAccess, Shard, is_old};
-use crate::coordinator::by_name;
+use crate::coordinator::{by_name, each_by_name};
 use crate::group::offsets::Offsets;
 use crate::group::{GroupRecord, Topics};
 use crate::machine::{Context, ReplyTo};
@@ -150,10 +151,16 @@ pub(super) fn refusal(request: &OffsetCommitRequest, error: ErrorCode) -> Event 
 
 /// A commit with the topic ids under which it would be stored. A member that still holds a partition of a deleted topic
 /// does not hold that of the recreated one.
-pub(super) fn with_current_ids(request: &OffsetCommitRequest, topics: &dyn Topics) -> OffsetCommitRequest {
-    let mut request = request.clone();
-    for (partition, _) in &mut request.partitions {
-        *partition = by_name(topics, *partition).unwrap_or(*partition);
+pub(super) fn with_current_ids<'a>(
+    request: &'a OffsetCommitRequest,
+    topics: &dyn Topics,
+) -> Cow<'a, OffsetCommitRequest> {
+    let mut by_name = each_by_name(topics);
+    let mut renamed = Cow::Borrowed(request);
+    for (index, (partition, _)) in request.partitions.iter().enumerate() {
+        if let Some(current) = by_name(*partition).filter(|current| current != partition) {
+            renamed.to_mut().partitions[index].0 = current;
+        }
     }
-    request
+    renamed
 }

@@ -242,7 +242,7 @@ impl Shard {
         host: &mut Host<'_>,
         records: &[GroupRecord],
     ) -> Result<Offset, ErrorCode> {
-        let encoded = records.iter().map(GroupRecord::encode);
+        let encoded = records.iter().map(GroupRecord::serialized);
         let written = self.log.writer.write(ctx, host.replicas, encoded);
         let base_offset = written.map_err(client_error)?;
         for (index, record) in (0..).zip(records) {

@@ -83,7 +83,7 @@ impl Shard {
         records: &[GroupRecord],
         guard: Option<VerificationGuard>,
     ) -> Result<Offset, ErrorCode> {
-        let records = records.iter().map(GroupRecord::encode);
+        let records = records.iter().map(GroupRecord::serialized);
         let (batch, _) = self.log.writer.build(ctx, host.replicas, records)?;
         let batch = batch.build();
         let batch = batch.with_producer(request.producer_id, request.producer_epoch, Sequence(0));
