@@ -58,6 +58,7 @@ impl Random {
     }
 
     /// A number in `[0, 1)` with 53 random bits.
+    #[inline]
     pub fn unit(&mut self) -> f64 {
         unit(self.next_u64())
     }

@@ -80,6 +80,7 @@ impl NodeClocks {
     }
 
     /// The earliest time at which the monotonic clock shows `instant` or later.
+    #[inline]
     pub fn when(&self, instant: Instant) -> SimTime {
         SimTime(self.monotonic.when(instant.0))
     }
@@ -131,8 +132,13 @@ impl Clock {
     }
 
     /// The earliest time from `since` on at which it shows `shown` or later.
+    #[inline]
     fn when(&self, shown: u64) -> u64 {
-        let wanted = u128::from(shown.saturating_sub(self.shown).min(FAR)) << FRACTION_BITS;
+        let ahead = shown.saturating_sub(self.shown).min(FAR);
+        if self.drift == 0 {
+            return self.since + ahead;
+        }
+        let wanted = u128::from(ahead) << FRACTION_BITS;
         let rate = (1_u64 << FRACTION_BITS).saturating_add_signed(self.drift);
         let elapsed = wanted.div_ceil(u128::from(rate));
         self.since + u64::try_from(elapsed).map_or(FAR, |elapsed| elapsed.min(FAR))

@@ -20,6 +20,7 @@ pub fn scaled(duration: Duration, factor: f64) -> Duration {
 }
 
 /// A duration in nanoseconds, exponentially distributed with this mean, at least one.
+#[inline]
 pub fn exponential(mean: f64, random: &mut Random) -> u64 {
     ((-libm::log(1.0 - random.unit()) * mean) as u64).max(1)
 }

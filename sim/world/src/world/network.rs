@@ -258,11 +258,16 @@ pub(super) struct Harm {
     pub(super) delay: u64,
 }
 
+/// A link draws this many latencies at a time.
+const DRAWN: usize = 16;
+
 /// One direction between two nodes.
 struct Link {
     latency: Box<Random>,
-    /// The next latencies, the first of them last. A logarithm takes long, and several together hardly longer.
-    drawn: Vec<u64>,
+    /// The latencies that were drawn last. A logarithm takes long, and several together hardly longer.
+    drawn: [u64; DRAWN],
+    /// How many of them are used.
+    used: usize,
     /// Draws of troubles come from a stream of their own, so that a trouble changes no latency.
     trouble: Box<Random>,
     /// How many cuts lie on it.
@@ -276,7 +281,8 @@ struct Link {
 impl Link {
     fn new(seed: u64, from: NodeId, to: NodeId) -> Link {
         Link {
-            drawn: Vec::new(),
+            drawn: [0; DRAWN],
+            used: DRAWN,
             latency: Box::new(Random::new(seed, &format!("link {from}-{to}"))),
             trouble: Box::new(Random::new(seed, &format!("trouble {from}-{to}"))),
             cuts: 0,
@@ -285,13 +291,12 @@ impl Link {
         }
     }
 
-    /// Draws the next latencies, exponentially distributed above `min`, and takes the first.
+    /// Draws the next latencies, exponentially distributed above `min`.
     #[inline(never)]
-    fn draw_latencies(&mut self, min: u64, excess: f64) -> u64 {
-        let units: [f64; 16] = self.latency.units();
-        let latency = |unit: &f64| min + (-libm::log(1.0 - unit) * excess) as i64 as u64;
-        self.drawn.extend(units[1..].iter().rev().map(latency));
-        latency(&units[0])
+    fn draw_latencies(&mut self, min: u64, excess: f64) {
+        let latency = |unit: f64| min + (-libm::log(1.0 - unit) * excess) as i64 as u64;
+        self.drawn = self.latency.units().map(latency);
+        self.used = 0;
     }
 }
 
@@ -368,7 +373,11 @@ impl Network {
             return min;
         }
         let link = self.link(from, to);
-        link.drawn.pop().unwrap_or_else(|| link.draw_latencies(min, excess))
+        if link.used == DRAWN {
+            link.draw_latencies(min, excess);
+        }
+        link.used += 1;
+        link.drawn[link.used - 1]
     }
 
     /// Whether messages from one to the other are lost.

@@ -80,7 +80,7 @@ impl World<'_> {
     /// A machine states a fact.
     #[inline(always)]
     pub(super) fn state_fact(&mut self, index: usize, event: Event) {
-        // These come with every batch, and change nothing in the world.
+        // These come with every batch or commit, and change nothing in the world.
         let is_routine = matches!(
             event,
             Event::Appended(_)
@@ -90,6 +90,7 @@ impl World<'_> {
                 | Event::FetchServed(_)
                 | Event::BatchSent(_)
                 | Event::BatchCompleted(_)
+                | Event::OffsetCommitted(_)
         );
         if !is_routine || self.external.is_some() || self.watch.is_needed {
             return self.act_on_fact(index, event);
