@@ -23,6 +23,7 @@ pub(crate) struct Locks {
 impl Rule for Locks {
     const EVIDENCE: Tier = Tier::Brokers;
 
+    #[inline]
     fn fact(&mut self, scene: &mut Scene<'_>, _: &Model, event: &Event) {
         if let Event::ShareSessionClosed(session) = event {
             self.closed.push((scene.at, scene.node, session.clone()));
