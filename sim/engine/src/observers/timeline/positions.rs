@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use broker_core::sorted::IndexedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 
 use crate::history::{Decision, TransactionStep, What};
@@ -11,7 +12,7 @@ type Offsets = Vec<(TopicPartition, Offset)>;
 /// The committed offsets of groups, and the positions of consumers that have no group.
 #[derive(Default)]
 pub(super) struct Positions {
-    offsets: BTreeMap<(NodeId, TopicPartition), Offset>,
+    offsets: IndexedMap<(NodeId, TopicPartition), Offset>,
     /// The client under which a group's offsets are kept, so that a rebalance adds no samples.
     first_committers: BTreeMap<GroupId, NodeId>,
     without_group: BTreeSet<NodeId>,
