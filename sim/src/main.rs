@@ -1,7 +1,7 @@
 //! The `trial` command. Its verbs are in the crate `sim-command`.
 
 use core::alloc::{GlobalAlloc, Layout};
-use core::ffi::{c_int, c_long};
+use core::ffi::{c_int, c_long, c_void};
 
 use mimalloc::MiMalloc;
 
@@ -21,6 +21,7 @@ unsafe extern "C" {
     /// It checks the option's range, and is called before any thread starts.
     safe fn mi_option_set_default(option: c_int, value: c_long);
     safe fn mi_collect(force: bool);
+    safe fn mi_malloc(size: usize) -> *mut c_void;
 }
 
 /// mimalloc, which is quicker than the system's allocator at the many small blocks of a trial.
@@ -39,6 +40,10 @@ unsafe impl GlobalAlloc for Allocator {
     #[inline(always)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         make_room(layout.size());
+        // Every block is aligned to a word, and `MiMalloc` always takes the longer way for other alignments.
+        if layout.align() <= align_of::<usize>() {
+            return mi_malloc(layout.size()).cast();
+        }
         unsafe { MiMalloc.alloc(layout) }
     }
 
