@@ -130,7 +130,7 @@ fn check_acked(scene: &mut Scene<'_>, model: &Model, copy: &Copied) {
     };
     let (partition, offset) = copy.hop.from;
     let is_retry = group.offsets.was_retried(partition, offset.next()..);
-    let mut commits = group.offsets.of(partition).iter();
+    let mut commits = group.offsets.of(partition);
     let past = commits.find_map(|commit| commit.offset.filter(|end| *end > offset));
     let clause = if group.commits_on_delivery(model, partition, offset) {
         Some(Clause::BackgroundCommit)

@@ -89,7 +89,7 @@ pub(super) fn valid_offsets(
         return Some(vec![group.position(partition)]);
     };
     let mut valid = Vec::new();
-    for commit in group.offsets.of(partition).iter().rev() {
+    for commit in group.offsets.of(partition).rev() {
         if commit.term != term.number {
             // Whether its log has a removal by another coordinator is not traced.
             commit.offset?;
@@ -118,8 +118,8 @@ fn may_be_ignored(scene: &Scene<'_>, model: &Model, term: Term, commit: &OffsetC
 }
 
 fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset: Offset) -> bool {
-    let mut commits = group.offsets.of(partition).iter().rev();
-    group.offsets.is_incomplete(partition) || commits.any(|of| of.offset == Some(offset) && of.is_replicated(model))
+    let mut commits = group.offsets.of(partition).rev();
+    commits.any(|of| of.offset == Some(offset) && of.is_replicated(model)) || group.offsets.is_incomplete(partition)
 }
 
 /// A coordinator stores what consumers commit and nothing else (G3), and replicates it before it acknowledges it.
@@ -232,7 +232,7 @@ impl Rule for OffsetExpiry {
             }
             _ => return,
         };
-        let mut commits = group.offsets.of(partition).iter().rev();
+        let mut commits = group.offsets.of(partition).rev();
         let commit = commits.find(|commit| {
             commit.is_on(model, scene.node) && !term.is_some_and(|term| may_be_ignored(scene, model, term, commit))
         });
@@ -295,9 +295,10 @@ impl Rule for DeletedTopicOffsets {
             let Some(term) = coordinators.term(scene, coordinators.partition_of(&group.id)) else {
                 continue;
             };
-            for (partition, commits) in group.offsets.all() {
-                let newest = commits
-                    .iter()
+            for partition in group.offsets.partitions() {
+                let newest = group
+                    .offsets
+                    .of(partition)
                     .rfind(|commit| !may_be_ignored(scene, model, term, commit));
                 if partition.topic == fact.topic && newest.is_some_and(|commit| commit.is_on(model, term.node)) {
                     self.owed.insert((group.index, partition), (scene.at, term.node));

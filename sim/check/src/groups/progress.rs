@@ -164,7 +164,6 @@ fn lag(model: &Model, nodes: &Nodes, group: &Group, workers: &WorkerGroup, parti
         group
             .offsets
             .of(partition.id)
-            .iter()
             .filter_map(|commit| commit.offset)
             .chain(model.offsets_of_committed_transactions(group.index, partition.id))
             .filter(|offset| *offset <= end)

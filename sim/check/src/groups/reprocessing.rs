@@ -97,8 +97,9 @@ impl Reprocessing {
         });
         // A commit that was given up on may arrive after its successors and move the offset back.
         let moved_back = || {
-            let mut pairs = group.offsets.of(partition).windows(2);
-            pairs.any(|pair| pair[0].offset > Some(offset) && pair[1].offset.is_some_and(|later| later <= offset))
+            let committed = group.offsets.of(partition).map(|commit| commit.offset);
+            let mut pairs = committed.clone().zip(committed.skip(1));
+            pairs.any(|(earlier, later)| earlier > Some(offset) && later.is_some_and(|later| later <= offset))
         };
         let workers = model.groups.workers.of(node);
         let rejoins_in_background =
@@ -110,7 +111,7 @@ impl Reprocessing {
             Some(CommitMode::Before) => {
                 let (highest, latest) = *self.acked_at_move.get(&(node, partition)).unwrap_or(&progress.acked);
                 // A worker that gives a record back commits a lower offset, and may process it although its next commit fails.
-                let mut commits = group.offsets.of(partition).iter();
+                let mut commits = group.offsets.of(partition);
                 let when_finished = commits
                     .rfind(|commit| commit.at <= first.ended)
                     .and_then(|commit| commit.offset);
@@ -163,7 +164,7 @@ impl Reprocessing {
                 _ => "its position was reset".to_owned(),
             };
             let record = format!("{} at offset {offset} of {label}", record_name(uid));
-            let commit = group.offsets.of(partition).last().and_then(|commit| {
+            let commit = group.offsets.of(partition).next_back().and_then(|commit| {
                 let committed = commit.offset.filter(|committed| *committed <= offset)?;
                 let text = format!("committed offset {committed} of {label} does not cover record {offset}");
                 Some(Line { at: commit.at, text })

@@ -73,7 +73,7 @@ impl Rule for PositionResets {
         let is_inherited = match fact.cause {
             ResetCause::Recreated => model.cursor_before(scene, fact).is_none(),
             ResetCause::Committed => group
-                .and_then(|group| group.offsets.of(partition).last())
+                .and_then(|group| group.offsets.of(partition).next_back())
                 .is_some_and(|commit| commit.inherited.is_some()),
             _ => false,
         };

@@ -114,12 +114,7 @@ impl Rule for SkippedProcessing {
         let stands = |commit: &&OffsetCommit| {
             commit.stored_at.is_none() || commit.is_on(model, scene.node) || commit.is_replicated(model)
         };
-        let previous = group
-            .offsets
-            .of(partition)
-            .iter()
-            .rfind(stands)
-            .filter(|_| clause.is_none());
+        let previous = group.offsets.of(partition).rfind(stands).filter(|_| clause.is_none());
         let inherited = previous.and_then(|commit| commit.offset.filter(|end| is_inherited(*end, Some(commit.at))));
         let (below, rest): (Vec<_>, Vec<_>) = unfinished.into_iter().partition(|record| Some(record.0) < inherited);
         let (delivered, rest): (Vec<_>, Vec<_>) = rest.into_iter().partition(|record| {
@@ -376,7 +371,6 @@ fn check_outcome(
     let commit = group
         .offsets
         .of(partition.id)
-        .iter()
         .find(|commit| commit.offset > Some(offset));
     let steps = copies.iter().map(|copy| copy.at).chain(mark.map(|mark| mark.ended));
     let at = steps.chain(commit.map(|commit| commit.at)).max().unwrap_or(scene.at);

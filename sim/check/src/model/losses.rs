@@ -124,13 +124,19 @@ impl Model {
             if group.changed >= written {
                 damage.push((log.id, Harm::LostGroupState.during(since, lost.until).group(index)));
             }
-            for (partition, commits) in group.offsets.all() {
+            for partition in group.offsets.partitions() {
                 let is_lost =
                     |commit: &&OffsetCommit| commit.stored_at.is_some_and(|(_, at)| lost.has(at, commit.epoch));
-                let Some(highest) = commits.iter().filter(is_lost).filter_map(|commit| commit.offset).max() else {
+                let Some(highest) = group
+                    .offsets
+                    .of(partition)
+                    .filter(is_lost)
+                    .filter_map(|commit| commit.offset)
+                    .max()
+                else {
                     continue;
                 };
-                let left = commits.iter().rfind(|commit| {
+                let left = group.offsets.of(partition).rfind(|commit| {
                     commit
                         .stored_at
                         .is_none_or(|(_, at)| at < end && commit.is_among(&log.ledger.batches))

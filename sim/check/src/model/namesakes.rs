@@ -35,7 +35,6 @@ impl Model {
         let (id, offsets) = (partition.id, &self.groups.list()[group].offsets);
         let beyond = offsets
             .of(id)
-            .iter()
             .rev()
             .map_while(|commit| Some((commit.at, commit.offset.filter(|end| *end > offset)?)));
         beyond.last().is_some_and(|(committed, end)| {

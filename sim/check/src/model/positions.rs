@@ -19,7 +19,7 @@ use crate::kafka::Change;
 pub(crate) struct Positions {
     groups: IndexedMap<GroupId, IndexedMap<TopicPartition, Steps>>,
     /// The commits that are not replicated yet, by the index of their partition of the offsets topic.
-    unreplicated: SortedMap<usize, Vec<Commit>>,
+    unreplicated: IndexedMap<usize, Vec<Commit>>,
     /// The commits that Kafka 3.9 ignores until their coordinator loads again, because they timed out.
     ignored: Vec<(usize, GroupId, TopicPartition, Offset)>,
 }
@@ -84,8 +84,6 @@ impl Model {
             return self.move_group(scene.at.time, group, &[(partition, offset)]);
         }
         let index = self.place(log);
-        let log = &self.partitions[index];
-        let Some(slot) = log.slot_of(scene.node) else { return };
         let waiting = self.positions.unreplicated.entry(index).or_default();
         if let Some(commit) = waiting.last_mut()
             && (commit.step, &commit.group) == (scene.at.step, group)
@@ -93,6 +91,8 @@ impl Model {
         {
             return commit.offsets.push((partition, offset));
         }
+        let log = &self.partitions[index];
+        let Some(slot) = log.slot_of(scene.node) else { return };
         let may_be_ignored =
             matches!(event, Event::OffsetCommitted(_)) && !Change::TimedOutCommitsApplied.applies(&self.config);
         let commit = Commit {

@@ -211,11 +211,7 @@ impl Group {
 
     /// The committed offset. A deposed coordinator may accept later commits, which never count.
     pub fn position(&self, partition: TopicPartition) -> Option<Offset> {
-        self.offsets
-            .of(partition)
-            .iter()
-            .max_by_key(|commit| commit.epoch)?
-            .offset
+        self.offsets.of(partition).max_by_key(|commit| commit.epoch)?.offset
     }
 
     /// When this commit was first made, if it carries an offset over from a deleted topic of the same name.

@@ -18,7 +18,7 @@ const DROPPED: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct Offsets {
-    commits: IndexedMap<TopicPartition, Vec<OffsetCommit>>,
+    commits: IndexedMap<TopicPartition, Commits>,
     requests: IndexedMap<TopicPartition, Requests>,
     /// When the offset of each partition last expired or was deleted.
     pub removals: SortedMap<TopicPartition, At>,
@@ -52,10 +52,57 @@ pub struct OperatorReset {
     pub to: Offset,
 }
 
+/// The commits of one partition.
+///
+/// A consumer commits its idle partitions too. What such a commit touches is kept inline, here and in [`Requests`], so
+/// that the partitions of one request lie next to each other in memory.
+#[derive(Default)]
+struct Commits {
+    older: Vec<OffsetCommit>,
+    /// The last two, oldest first.
+    newest: [Option<OffsetCommit>; 2],
+    /// How many at the end repeat the one before.
+    repeats: u8,
+}
+
+static NO_COMMITS: Commits = Commits {
+    older: Vec::new(),
+    newest: [None; 2],
+    repeats: 0,
+};
+
+impl Commits {
+    fn iter(&self) -> impl DoubleEndedIterator<Item = &OffsetCommit> + Clone {
+        self.older.iter().chain(self.newest.iter().flatten())
+    }
+
+    /// Of a run of equal commits, the first shows since when the offset stands, and the last two show when it was last
+    /// used, also while the newest is not replicated. The others are dropped, unless `keeps_repeats`.
+    fn push(&mut self, commit: OffsetCommit, keeps_repeats: bool) {
+        let [second_last, last] = self.newest;
+        self.newest = [last, Some(commit)];
+        let is_repeat = last.is_some_and(|last| commit.repeats(&last));
+        self.repeats = if is_repeat { self.repeats.saturating_add(1) } else { 0 };
+        if self.repeats > 2 && !keeps_repeats {
+            return;
+        }
+        if self.older.len() == KEPT + DROPPED {
+            self.older.drain(..DROPPED);
+        } else if self.older.len() == KEPT {
+            self.older.reserve_exact(DROPPED);
+        }
+        self.older.extend(second_last);
+    }
+}
+
+/// An offset, a client that has requested it, and when it did so last.
+type Request = ((Offset, NodeId), At);
+
+/// The requests for one partition, in the order of their offsets and clients.
 #[derive(Default)]
 struct Requests {
-    /// When each offset was last requested by each client, in that order. Nearly every access is at the end.
-    offsets: VecDeque<((Offset, NodeId), At)>,
+    lower: VecDeque<Request>,
+    highest: Option<Request>,
     /// Requests up to this offset may have been dropped.
     dropped: Option<Offset>,
     /// The offsets that were requested in the step of a failure.
@@ -63,12 +110,33 @@ struct Requests {
 }
 
 impl Requests {
-    /// The index of the first request that is not below `key`.
-    fn place_of(&self, key: (Offset, NodeId)) -> usize {
-        match self.offsets.back() {
-            Some((newest, _)) if *newest == key => self.offsets.len() - 1,
-            Some((newest, _)) if *newest < key => self.offsets.len(),
-            _ => self.offsets.partition_point(|(other, _)| *other < key),
+    /// The requests that are not below `key`.
+    fn starting_at(&self, key: (Offset, NodeId)) -> impl Iterator<Item = &Request> {
+        let first = self.lower.partition_point(|(other, _)| *other < key);
+        let highest = self.highest.iter().filter(move |(other, _)| *other >= key);
+        self.lower.range(first..).chain(highest)
+    }
+
+    fn insert(&mut self, key: (Offset, NodeId), at: At) {
+        let highest = self.highest.get_or_insert((key, at));
+        if highest.0 == key {
+            highest.1 = at;
+            return;
+        }
+        // One more would double the capacity.
+        if self.lower.len() == KEPT {
+            self.lower.reserve_exact(1);
+        }
+        if highest.0 < key {
+            self.lower.push_back(core::mem::replace(highest, (key, at)));
+        } else {
+            match self.lower.binary_search_by_key(&key, |(other, _)| *other) {
+                Ok(index) => self.lower[index].1 = at,
+                Err(index) => self.lower.insert(index, (key, at)),
+            }
+        }
+        if self.lower.len() > KEPT {
+            self.dropped = self.dropped.max(self.lower.pop_front().map(|((offset, _), _)| offset));
         }
     }
 }
@@ -113,19 +181,18 @@ impl OffsetCommit {
 
 impl Offsets {
     /// The commits of a partition, oldest first, without the middle of a run of equal ones.
-    pub fn of(&self, partition: TopicPartition) -> &[OffsetCommit] {
-        self.commits.get(&partition).map_or(&[], |commits| commits)
+    pub fn of(&self, partition: TopicPartition) -> impl DoubleEndedIterator<Item = &OffsetCommit> + Clone {
+        self.commits.get(&partition).unwrap_or(&NO_COMMITS).iter()
     }
 
-    pub fn all(&self) -> impl Iterator<Item = (TopicPartition, &[OffsetCommit])> {
-        self.commits
-            .iter()
-            .map(|(partition, commits)| (*partition, &commits[..]))
+    /// The partitions that have commits.
+    pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.commits.keys().copied()
     }
 
     /// Since when every commit of a partition has been beyond this offset.
     pub fn passed_since(&self, partition: TopicPartition, offset: Offset) -> Option<At> {
-        let newest_first = self.of(partition).iter().rev();
+        let newest_first = self.of(partition).rev();
         Some(
             newest_first
                 .take_while(|commit| commit.offset > Some(offset))
@@ -154,7 +221,9 @@ impl Offsets {
 
     /// Whether old commits of a partition may have been dropped.
     pub fn is_incomplete(&self, partition: TopicPartition) -> bool {
-        self.of(partition).len() >= KEPT
+        self.commits
+            .get(&partition)
+            .is_some_and(|commits| commits.older.len() >= KEPT)
     }
 
     /// When a consumer last asked to commit this offset.
@@ -165,15 +234,14 @@ impl Offsets {
     /// The clients that have asked to commit this offset, and when each did so last.
     pub fn requesters(&self, partition: TopicPartition, offset: Offset) -> impl Iterator<Item = (NodeId, At)> {
         let requests = self.requests.get(&partition).into_iter();
-        let from_offset =
-            requests.flat_map(move |requests| requests.offsets.range(requests.place_of((offset, NodeId(0)))..));
+        let from_offset = requests.flat_map(move |requests| requests.starting_at((offset, NodeId(0))));
         from_offset.map_while(move |((requested, node), at)| (*requested == offset).then_some((*node, *at)))
     }
 
     /// When the client on `node` last asked to commit this offset.
     pub fn requested_by(&self, node: NodeId, partition: TopicPartition, offset: Offset) -> Option<At> {
         let requests = self.requests.get(&partition)?;
-        let (key, at) = requests.offsets.get(requests.place_of((offset, node)))?;
+        let (key, at) = requests.starting_at((offset, node)).next()?;
         (*key == (offset, node)).then_some(*at)
     }
 
@@ -187,15 +255,17 @@ impl Offsets {
     pub fn may_be_requested(&self, partition: TopicPartition, offset: Offset) -> bool {
         let requests = self.requests.get(&partition);
         requests.is_some_and(|requests| {
-            let newest = requests.offsets.back().map(|((offset, _), _)| *offset);
-            Some(offset) == newest || Some(offset) <= requests.dropped || self.requested_at(partition, offset).is_some()
+            let highest = requests.highest.map(|((offset, _), _)| offset);
+            Some(offset) == highest
+                || Some(offset) <= requests.dropped
+                || self.requested_at(partition, offset).is_some()
         })
     }
 
     /// The commits of a partition up to `until` as witness lines, newest first.
     pub fn lines(&self, model: &Model, partition: TopicPartition, until: At) -> impl Iterator<Item = Line> {
         let label = model.label(partition);
-        let commits = self.of(partition).iter().rev().filter(move |commit| commit.at <= until);
+        let commits = self.of(partition).rev().filter(move |commit| commit.at <= until);
         commits.filter_map(move |commit| {
             let offset = commit.offset?;
             let text = if self.resets_of(partition).any(|reset| reset.at == commit.at) {
@@ -214,46 +284,14 @@ impl Offsets {
 
     pub(super) fn push(&mut self, partition: TopicPartition, commit: OffsetCommit) {
         let is_reset = self.resets_of(partition).next().is_some();
-        let commits = self.commits.entry(partition).or_default();
-        // A consumer commits its idle partitions too. Of such a run, the first commit shows since when the offset stands,
-        // and the last two show when it was last used, also while the newest is not replicated.
-        if let [.., first, second, last] = &commits[..]
-            && [first, second, last].iter().all(|earlier| commit.repeats(earlier))
-            && !is_reset
-        {
-            let end = commits.len();
-            commits[end - 2] = commits[end - 1];
-            commits[end - 1] = commit;
-            return;
-        }
-        if commits.len() == KEPT + DROPPED {
-            commits.drain(..DROPPED);
-        } else if commits.len() == KEPT {
-            commits.reserve_exact(DROPPED);
-        }
-        commits.push(commit);
+        self.commits.entry(partition).or_default().push(commit, is_reset);
     }
 
     pub(super) fn requested(&mut self, at: At, node: NodeId, partition: TopicPartition, offset: Offset) {
         let requests = self.requests.entry(partition).or_default();
-        let (key, place) = ((offset, node), requests.place_of((offset, node)));
-        match requests.offsets.get_mut(place) {
-            Some((known, when)) if *known == key => *when = at,
-            _ => {
-                // One more would double the capacity.
-                if requests.offsets.len() == KEPT {
-                    requests.offsets.reserve_exact(1);
-                }
-                requests.offsets.insert(place, (key, at));
-            }
-        }
+        requests.insert((offset, node), at);
         if self.failed_in == Some(at.step) {
             requests.retried.insert(offset);
-        }
-        if requests.offsets.len() > KEPT {
-            requests.dropped = requests
-                .dropped
-                .max(requests.offsets.pop_front().map(|((offset, _), _)| offset));
         }
     }
 }
@@ -285,7 +323,7 @@ mod tests {
     #[test]
     fn a_run_of_equal_commits_keeps_its_first_and_its_last_two() {
         let (offsets, partition) = committed(&[4, 5, 5, 5, 5, 5, 5, 6]);
-        let steps = Vec::from_iter(offsets.of(partition).iter().map(|commit| commit.at.step));
+        let steps = Vec::from_iter(offsets.of(partition).map(|commit| commit.at.step));
         assert_eq!(steps, [0, 1, 5, 6, 7]);
     }
 

@@ -267,7 +267,7 @@ impl Model {
         let has_two_owners = effective.iter().any(|attempt| attempt.node != effective[0].node);
         let offsets_log = self.groups.list()[group].log(self).filter(|_| has_two_owners);
         // An offset that was committed before a loss covers the records that have taken the lost offsets.
-        let mut commits = self.groups.list()[group].offsets.of(partition).iter();
+        let mut commits = self.groups.list()[group].offsets.of(partition);
         let stale = commits
             .rfind(|commit| commit.at < first.begun)
             .filter(|commit| effective.is_empty() && commit.offset > Some(offset));
