@@ -1,12 +1,12 @@
 //! From the text of a file to a [`Scenario`], or to one for each seed: a file may leave values to it
 //! ([`crate::toml_file::draws`]).
 
-use core::cell::LazyCell;
 use core::fmt;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
+use self_cell::self_cell;
 use toml::de::DeTable;
 
 use super::document::document;
@@ -57,12 +57,19 @@ pub fn parse_with_time(name: &str, sources: Sources, time: Option<Time>) -> Resu
 }
 
 fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imposed) -> Result<Parsed, ScenarioError> {
+    let document = Document::try_new(sources.clone(), document).map_err(|problems| ScenarioError::Invalid {
+        sources: sources.clone(),
+        problems,
+    })?;
     let cases = Cases {
         name: name.to_owned(),
         sources: sources.clone(),
         own: own.to_vec(),
         imposed,
-        tried: Tried((0..TRIED).map(|_| OnceLock::new()).collect()),
+        cache: Cache {
+            document: Arc::new(document),
+            tried: (0..TRIED).map(|_| OnceLock::new()).collect(),
+        },
         rewrites: BTreeMap::new(),
     };
     cases
@@ -80,41 +87,51 @@ pub struct Cases {
     /// The programs of a user, by name and number of instances.
     own: Vec<(String, u32)>,
     imposed: Imposed,
-    tried: Tried,
+    cache: Cache,
     /// What replaces the programs' commands and variables in each case.
     pub(super) rewrites: BTreeMap<(super::Role, String), String>,
 }
 
-/// The cases of the first seeds, each read when it is first needed.
-///
-/// They follow from the other fields of [`Cases`], and so take no part in comparisons.
+/// What follows from the other fields of [`Cases`], and so takes no part in comparisons.
 #[derive(Clone)]
-struct Tried(Arc<[OnceLock<Box<Reading>>]>);
+struct Cache {
+    document: Arc<Document>,
+    /// The cases of the first seeds, each read when it is first needed.
+    tried: Arc<[OnceLock<Box<Reading>>]>,
+}
+
+self_cell! {
+    /// The texts, parsed once for all seeds.
+    struct Document {
+        owner: Sources,
+        #[covariant]
+        dependent: DeTable,
+    }
+}
 
 type Reading = Result<Case, Vec<Problem>>;
 
-impl PartialEq for Tried {
-    fn eq(&self, _: &Tried) -> bool {
+impl PartialEq for Cache {
+    fn eq(&self, _: &Cache) -> bool {
         true
     }
 }
 
-impl Eq for Tried {}
+impl Eq for Cache {}
 
-impl fmt::Debug for Tried {
+impl fmt::Debug for Cache {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} cases", self.0.len())
+        write!(f, "{} cases", self.tried.len())
     }
 }
 
 impl Cases {
     /// The first possible case, which stands for all of them in lists.
     fn parse(self) -> Result<Parsed, Vec<Problem>> {
-        let document = document(&self.sources)?;
         let mut possible = Vec::new();
         let mut conflicts = None;
         for seed in 0..TRIED {
-            let case = self.read(|| &document, seed)?;
+            let case = self.read(seed)?;
             if !case.conflicts.is_empty() {
                 conflicts.get_or_insert(case.conflicts);
             } else if case.draws.places.is_empty() {
@@ -168,18 +185,18 @@ impl Cases {
         by_choice.into_iter().map(warning).collect()
     }
 
-    fn read<'a, 'text: 'a>(&self, document: impl FnOnce() -> &'a DeTable<'text>, seed: u64) -> Reading {
-        let read = || read_case(&self.name, &self.sources, document(), &self.own, self.imposed, seed);
-        match usize::try_from(seed).ok().and_then(|index| self.tried.0.get(index)) {
+    fn read(&self, seed: u64) -> Reading {
+        let document = self.cache.document.borrow_dependent();
+        let read = || read_case(&self.name, &self.sources, document, &self.own, self.imposed, seed);
+        match usize::try_from(seed).ok().and_then(|index| self.cache.tried.get(index)) {
             Some(tried) => Reading::clone(tried.get_or_init(|| Box::new(read()))),
             None => read(),
         }
     }
 
-    /// The cases of `seeds`, possible or not. The text is parsed at most once.
+    /// The cases of `seeds`, possible or not.
     fn readings(&self, seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = Reading> {
-        let document = LazyCell::new(|| document(&self.sources).expect("it was parsed when the file was read"));
-        seeds.map(move |seed| self.read(|| &document, seed))
+        seeds.map(|seed| self.read(seed))
     }
 
     /// The scenarios of the first seeds, as the file has them.
