@@ -63,10 +63,13 @@ struct Outage {
 
 impl Sends {
     pub fn sent(&mut self, time: SimTime, sender: NodeId, record: &SentRecord) {
-        if !self.topics.contains_key(&record.topic) {
-            self.topics.entry(record.topic.clone()).or_default().has_only_copies = true;
-        }
-        let topic = self.topic(&record.topic);
+        let topic = match self.topics.get_mut(&record.topic) {
+            Some(topic) => topic,
+            None => self.topics.entry(record.topic.clone()).or_insert(TopicSends {
+                has_only_copies: true,
+                ..TopicSends::default()
+            }),
+        };
         *topic.senders.entry(sender).or_default() += 1;
         topic.has_only_copies &= record.hop.is_some();
         topic.last_sent = time;

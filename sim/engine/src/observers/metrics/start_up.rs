@@ -1,6 +1,5 @@
 //! Takes start-up out of the latencies of consumers. When it ended is known only after the trial.
 
-use broker_core::sorted::SortedMap;
 use reports::latency::{Distribution, Latencies, Span};
 
 use super::samples::Time;
@@ -8,9 +7,18 @@ use super::samples::Time;
 /// The most that is left out, in seconds.
 const LONGEST: u64 = 30;
 
-/// The latencies of the first records, by the second in which they were sent.
+/// The latencies of the first records. Few of them turn out to belong to start-up, so they are only listed.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Early(SortedMap<(Span, u64), Distribution>);
+pub(super) struct Early(Vec<Latency>);
+
+#[derive(Clone, PartialEq, Debug)]
+struct Latency {
+    span: Span,
+    /// The second in which its records were sent.
+    second: u8,
+    nanos: u64,
+    count: u64,
+}
 
 impl Early {
     /// Keeps a time if it may belong to start-up.
@@ -18,7 +26,12 @@ impl Early {
     pub fn record(&mut self, span: Span, Time { at, nanos, count }: Time) {
         let second = (at.0 - nanos) / 1_000_000_000;
         if second < LONGEST && ends_in_consumer(span) {
-            self.0.entry((span, second)).or_default().record_many(nanos, count);
+            self.0.push(Latency {
+                span,
+                second: second as u8,
+                nanos,
+                count,
+            });
         }
     }
 
@@ -28,8 +41,10 @@ impl Early {
         latencies.retain(|span, _| ends_in_consumer(*span));
         for (span, latency) in &mut latencies {
             let mut start_up = Distribution::default();
-            for part in (0..LONGEST.min(from as u64)).filter_map(|second| self.0.get(&(*span, second))) {
-                start_up.add(part);
+            for early in &self.0 {
+                if early.span == *span && early.second < from as u8 {
+                    start_up.record_many(early.nanos, early.count);
+                }
             }
             if start_up.count() < latency.count() {
                 latency.subtract(&start_up);

@@ -47,7 +47,7 @@ pub(crate) struct Stopwatch {
 #[derive(Default)]
 struct Taken {
     early: Early,
-    /// In the order of [`SPANS`].
+    /// In the order of [`SPANS`]. Those in `by_client` are added at the end.
     latencies: [Option<Distribution>; SPANS.len()],
     /// Whether `each` is kept.
     keeps_each: bool,
@@ -266,12 +266,20 @@ impl Stopwatch {
             is_from_request: false,
             times,
         });
-        let latencies = SPANS.into_iter().zip(self.taken.latencies);
+        let taken = SPANS.into_iter().zip(self.taken.latencies);
+        let mut latencies = Latencies::from_iter(taken.filter_map(|(span, taken)| Some((span, taken?))));
+        let by_client = Vec::from_iter(by_client);
+        for (span, _, _, own) in &by_client {
+            latencies
+                .entry(*span)
+                .and_modify(|all| all.add(own))
+                .or_insert_with(|| own.clone());
+        }
         Times {
             early: self.taken.early,
-            latencies: latencies.filter_map(|(span, taken)| Some((span, taken?))).collect(),
+            latencies,
             parts: parts.collect(),
-            by_client: by_client.collect(),
+            by_client,
             exact: None,
         }
     }
@@ -283,8 +291,11 @@ impl Taken {
         if !begun.is_empty()
             && let Some(span) = span_of(quantity)
         {
-            let distribution = self.latencies[span as usize].get_or_insert_default();
-            let mut own = (!self.keeps_each).then(|| self.by_client.entry((quantity, process, route.0)).or_default());
+            let distribution = if self.keeps_each {
+                self.latencies[span as usize].get_or_insert_default()
+            } else {
+                self.by_client.entry((quantity, process, route.0)).or_default()
+            };
             // The records of a batch are often sent at the same time.
             let mut rest = begun;
             while let [first, ..] = rest {
@@ -297,9 +308,6 @@ impl Taken {
                 }
                 let nanos = now.0 - first.0;
                 distribution.record_many(nanos, count);
-                if let Some(own) = &mut own {
-                    own.record_many(nanos, count);
-                }
                 self.early.record(span, Time { at: now, nanos, count });
             }
         }
