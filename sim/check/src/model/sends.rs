@@ -311,6 +311,7 @@ impl Sends {
     }
 
     /// What the program got for a send, if that took effect.
+    #[inline]
     pub fn ack(&self, send: Send) -> Option<Ack> {
         let Outcome::Ok(ack, nth) = send.outcome else {
             return None;
@@ -423,6 +424,7 @@ impl Sends {
     }
 
     /// The send of this name.
+    #[inline]
     pub fn find(&self, uid: Uid) -> Option<Send> {
         Some(self.sends.at(self.place_of(uid)?))
     }
@@ -651,7 +653,7 @@ fn beginning(payload: &[u8]) -> Option<Box<str>> {
     };
     let more = if payload.len() > text.len() { "…" } else { "" };
     let is_text = text.chars().all(|c| !c.is_control());
-    is_text.then(|| format!("{text}{more}").into())
+    is_text.then(|| [text, more].concat().into())
 }
 
 /// The programs that do nothing but send.

@@ -25,6 +25,15 @@ macro_rules! checks {
                 match self { $(Check::$variant => [$($name,)?].first().copied(),)* }
             }
 
+            /// The check of this id or name.
+            #[must_use]
+            pub fn from_name(name: &str) -> Option<Check> {
+                match name {
+                    $($id $(| $name)? => Some(Check::$variant),)*
+                    _ => None,
+                }
+            }
+
             /// What a violation means, as a sentence without a full stop.
             #[must_use]
             pub fn meaning(self) -> &'static str {
@@ -273,13 +282,6 @@ impl Check {
     pub fn names() -> impl Iterator<Item = &'static str> + Clone {
         let names = |check: &Check| [Some(check.id()), check.words()].into_iter().flatten();
         Check::ALL.iter().flat_map(names)
-    }
-
-    /// The check of this id or name.
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Check> {
-        let is_called = |check: &&Check| check.id() == name || check.words() == Some(name);
-        Check::ALL.iter().find(is_called).copied()
     }
 }
 
