@@ -159,10 +159,13 @@ struct NeighbourHasher {
 }
 
 impl Hasher for NeighbourHasher {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.write_u8(*byte);
-        }
+        self.write_u64(
+            bytes
+                .iter()
+                .fold(0, |word: u64, byte| word.rotate_left(7) ^ u64::from(*byte)),
+        );
     }
 
     #[inline]
