@@ -53,7 +53,7 @@ pub(super) fn read_case(
 ) -> Result<Case, Vec<Problem>> {
     let shared = keys::OF_ALL_SEEDS.map(|key| (key, document.get(key).map(|value| value.span()).unwrap_or_default()));
     let plans = Plans::read(document, sources);
-    let numbers = Numbers::of(document, &TOP, seed);
+    let numbers = Numbers::places_for(document);
     let mut document = document.clone();
     let (draws, mut problems) = draw(&mut document, &TOP, seed, &numbers);
     for (key, span) in shared {

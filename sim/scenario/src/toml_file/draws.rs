@@ -5,6 +5,7 @@
 
 use core::ops::Range;
 use core::time::Duration;
+use std::sync::OnceLock;
 
 use broker_core::random::Random;
 use toml::Spanned;
@@ -50,21 +51,23 @@ pub const SOMETIMES_MEANS: &str = "the share of seeds that have this table (defa
 
 /// The numbers that were drawn, as text.
 ///
-/// A document borrows its text, and so those of drawn numbers, which must be there before it: [`Numbers::of`] looks
-/// through a copy of the document for them.
+/// A document borrows its text, and so those of drawn numbers, which need a place that outlives it.
 #[derive(Default)]
-pub struct Numbers(Vec<String>);
+pub struct Numbers(Vec<OnceLock<String>>);
 
 impl Numbers {
+    /// A place for each range in `document`, which [`draw`] fills.
+    pub(crate) fn places_for(document: &DeTable<'_>) -> Numbers {
+        let ranges = document.values().map(count_ranges).sum();
+        Numbers(vec![OnceLock::new(); ranges])
+    }
+
     /// The numbers that `seed` draws in `document`.
     #[must_use]
     pub fn of(document: &DeTable<'_>, section: &'static Section, seed: u64) -> Numbers {
-        let mut drawing = Drawing {
-            seed,
-            ..Drawing::default()
-        };
-        drawing.table(&mut document.clone(), Some(section), "");
-        Numbers(drawing.numbers)
+        let numbers = Numbers::places_for(document);
+        draw(&mut document.clone(), section, seed, &numbers);
+        numbers
     }
 }
 
@@ -101,7 +104,7 @@ pub fn draw<'i>(
 ) -> (Draws, Vec<Problem>) {
     let mut drawing = Drawing {
         seed,
-        known: &numbers.0,
+        places: numbers.0.iter(),
         ..Drawing::default()
     };
     drawing.table(document, Some(section), "");
@@ -113,10 +116,8 @@ struct Drawing<'i> {
     seed: u64,
     draws: Draws,
     problems: Vec<Problem>,
-    /// The numbers that were drawn so far.
-    numbers: Vec<String>,
-    /// The same, if they are known from before.
-    known: &'i [String],
+    /// Where the next numbers are kept.
+    places: core::slice::Iter<'i, OnceLock<String>>,
 }
 
 impl<'i> Drawing<'i> {
@@ -246,8 +247,7 @@ impl<'i> Drawing<'i> {
             let hint = "`from` is the smaller one, both are of one kind, and with `log` above zero";
             return self.wrong(span, "this range has no values", hint);
         };
-        self.numbers.push(text);
-        let text = self.known.get(self.numbers.len() - 1)?;
+        let text = self.places.next()?.get_or_init(|| text);
         let parsed = DeValue::parse(text).expect("a number that was just written");
         Some(Spanned::new(span.clone(), parsed.into_inner()))
     }
@@ -269,6 +269,17 @@ impl<'i> Drawing<'i> {
     fn wrong<T>(&mut self, span: &Range<usize>, message: &str, hint: &str) -> Option<T> {
         self.problems.push(Problem::new(span.clone(), message).hint(hint));
         None
+    }
+}
+
+/// At most how many ranges a value contains.
+fn count_ranges(value: &Spanned<DeValue<'_>>) -> usize {
+    match value.get_ref() {
+        DeValue::Table(table) => {
+            usize::from(table.contains_key(FROM)) + table.values().map(count_ranges).sum::<usize>()
+        }
+        DeValue::Array(items) => items.iter().map(count_ranges).sum(),
+        _ => 0,
     }
 }
 
