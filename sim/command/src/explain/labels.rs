@@ -174,6 +174,11 @@ const LABELS: &[(&str, &str, &str)] = &[
         "ci",
     ),
     (
+        "option",
+        "As a requirement: a client option that its library's model ignores. It leaves the run not checked.",
+        "libraries",
+    ),
+    (
         "result",
         "In a table: how the row's failure, weakening or requirement came out.",
         "requirements",
