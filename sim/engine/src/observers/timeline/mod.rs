@@ -226,6 +226,8 @@ impl Recorder {
         logs::keep_offsets(&self.items, &mut is_kept);
         self.omitted.drop(&mut self.items, &is_kept);
         self.weight = 0;
+        // Each thinning passes over all that is left, which in a large cluster is mostly not routine.
+        self.max_weight = self.max_weight.max(size_of_val(&self.items[..]) as u64 / 2);
     }
 
     /// Every node applies each metadata record. Only the first time is a change of the cluster.
