@@ -5,12 +5,12 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeMap;
 
 use broker_core::protocol::RecordBatch;
-use broker_core::types::{Compression, Offset};
+use broker_core::types::Offset;
 use bytes::Bytes;
-use codecs::CODECS;
 
 /// The number of batches that are compressed together.
 const BLOCK_BATCHES: usize = 2_048;
+const ZSTD_LEVEL: i32 = 1;
 
 /// By base offset and CRC, since each leader epoch may put another batch at an offset.
 type Batches = BTreeMap<(Offset, u32), RecordBatch>;
@@ -41,7 +41,7 @@ impl Written {
             let joined = Vec::from_iter(batches.iter().map(|batch| &batch.bytes()[..])).concat();
             self.blocks.push(Block {
                 base_offsets: batches[0].base_offset()..=batches[BLOCK_BATCHES - 1].base_offset(),
-                compressed: (CODECS.compress)(Compression::Zstd, &joined)[..].into(),
+                compressed: zstd::bulk::compress(&joined, ZSTD_LEVEL).expect("it is a level")[..].into(),
                 len: joined.len(),
             });
         }
@@ -57,7 +57,7 @@ impl Written {
 
 impl Block {
     fn batches(&self) -> Batches {
-        let joined = (CODECS.decompress)(Compression::Zstd, &self.compressed, self.len);
+        let joined = zstd::bulk::decompress(&self.compressed, self.len);
         let mut rest = Bytes::from(joined.expect("it was compressed here"));
         let mut batches = Batches::new();
         while let Ok(batch) = RecordBatch::parse(&rest) {

@@ -22,6 +22,8 @@ pub(crate) struct Positions {
     unreplicated: IndexedMap<usize, Vec<Commit>>,
     /// The commits that Kafka 3.9 ignores until their coordinator loads again, because they timed out.
     ignored: Vec<(usize, GroupId, TopicPartition, Offset)>,
+    /// The emptied list of the commit that was served last, for the next one.
+    spare: Vec<(TopicPartition, Offset)>,
 }
 
 /// The offsets that a coordinator has appended for a group in one step, and so in one batch.
@@ -95,9 +97,11 @@ impl Model {
         let Some(slot) = log.slot_of(scene.node) else { return };
         let may_be_ignored =
             matches!(event, Event::OffsetCommitted(_)) && !Change::TimedOutCommitsApplied.applies(&self.config);
+        let mut offsets = core::mem::take(&mut self.positions.spare);
+        offsets.push((partition, offset));
         let commit = Commit {
             group: group.clone(),
-            offsets: vec![(partition, offset)],
+            offsets,
             step: scene.at.step,
             stored: (log.replicas[slot].epoch, log_offset),
             deadline: may_be_ignored.then(|| scene.at.time + millis(self.config.offsets_commit_timeout_ms)),
@@ -114,7 +118,7 @@ impl Model {
         };
         let end = self.partitions[index].ledger.end();
         let reached = Vec::from_iter(waiting.extract_if(.., |commit| commit.stored.1 < end));
-        for commit in reached {
+        for mut commit in reached {
             let ledger = &self.partitions[index].ledger;
             let (epoch, log_offset) = commit.stored;
             // A later leader has written something else at that offset.
@@ -132,6 +136,8 @@ impl Model {
                 }
             } else {
                 self.move_group(now, &commit.group, &commit.offsets);
+                commit.offsets.clear();
+                self.positions.spare = commit.offsets;
             }
         }
     }
