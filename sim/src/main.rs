@@ -10,6 +10,8 @@ static ALLOCATOR: Allocator = Allocator;
 
 /// `mi_option_purge_delay` in `mimalloc.h`. The Rust bindings do not name it.
 const PURGE_DELAY: c_int = 15;
+/// `mi_option_generic_collect`.
+const COLLECT_INTERVAL: c_int = 34;
 /// `mi_option_arena_max_object_size`, in KiB.
 const MAX_OBJECT_SIZE: c_int = 45;
 
@@ -70,5 +72,7 @@ fn main() -> std::process::ExitCode {
     mi_option_set_default(PURGE_DELAY, 5_000);
     // Larger blocks go back to the system. A restart reads whole segments, whose memory little else could reuse.
     mi_option_set_default(MAX_OBJECT_SIZE, 4 << 10);
+    // A collection visits every page, which in a large trial takes long and frees little.
+    mi_option_set_default(COLLECT_INTERVAL, 100_000);
     sim::command::main()
 }
