@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
 """scale.py OLD NEW: the cost of a company's cluster, and of commits of many partitions, in two builds of `trial`.
 
-Use builds of the same profile. Each pair runs at once, so that both meet the same load. A build that reaches a limit is
-charged for the simulated seconds up to there. Needs GNU time.
+Use builds of the same profile. Both run at once on one core, and the quicker one starts again until the other is done, so
+that they meet the same load. A build that reaches a limit is charged for the simulated seconds up to there. Needs GNU
+time.
 """
 
 import json
+import os
+import statistics
 import subprocess
 import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 SAFE = 'config = { "min.insync.replicas" = 2 }'
@@ -72,8 +75,20 @@ def measure(binary: str, scenario: str, flags: list[str]) -> Cost:
 
 
 def compare(name: str, binaries: list[str], scenario: str, flags: list[str]) -> Cost:
+    runs: list[list[Cost]] = [[] for _ in binaries]
+
+    def repeat(binary: str, costs: list[Cost]) -> Cost:
+        try:
+            while not all(runs):
+                costs.append(measure(binary, scenario, flags))
+        finally:
+            # After an error, the other build must not wait for a result.
+            if not costs:
+                runs.clear()
+        return replace(costs[0], cpu_seconds=statistics.mean(cost.cpu_seconds for cost in costs))
+
     with ThreadPoolExecutor() as pool:
-        old, new = pool.map(lambda binary: measure(binary, scenario, flags), binaries)
+        old, new = pool.map(repeat, binaries, list(runs))
     ratio = new.cpu_seconds / new.simulated_seconds / (old.cpu_seconds / old.simulated_seconds)
     print(f"{name}\n    old: {old}\n    new: {new}\n    {ratio:.0%} of the CPU time per simulated second", flush=True)
     return new
@@ -83,6 +98,8 @@ def main() -> None:
     binaries = sys.argv[1:]
     if len(binaries) != 2:
         sys.exit(__doc__)
+    if sys.platform == "linux":
+        os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
     bare = ["--no-plots", "--no-keep"]
     wide = {
         partitions: compare(f"commits of {partitions} partitions", binaries, wide_commits(partitions), bare)
