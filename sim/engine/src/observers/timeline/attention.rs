@@ -14,6 +14,8 @@ pub(super) const START_UP: Duration = Duration::from_secs(5);
 /// About how many events are recorded before and after each moment of interest. Within these bounds, it is a fiftieth
 /// of the trial's.
 const MARGIN_EVENTS: RangeInclusive<u64> = 2_000..=20_000;
+/// Of a fault with more events than this, only the start and the end are recorded. Thinning would drop the rest.
+const LONG_FAULT_EVENTS: u64 = 500_000;
 
 pub(super) struct Attention {
     /// The time that [`MARGIN_EVENTS`] take.
@@ -49,11 +51,16 @@ impl Attention {
         }
         for fault in plan {
             let length = fault.until.unwrap_or_default().saturating_sub(fault.at);
+            let is_long = length > margin.saturating_mul((LONG_FAULT_EVENTS / margin_events) as u32);
             let every = fault.occasions.every.filter(|every| !every.is_zero());
             let starts = core::iter::successors(Some(fault.at), |start| Some(*start + every?));
             let times = fault.occasions.times.map_or(usize::MAX, |times| times as usize);
             for start in starts.take(times).take_while(|start| *start < duration) {
-                ahead.push(with_margins(start, length));
+                if is_long {
+                    ahead.extend([start, start + length].map(|moment| with_margins(moment, Duration::ZERO)));
+                } else {
+                    ahead.push(with_margins(start, length));
+                }
             }
         }
         ahead.sort_unstable_by_key(|span| core::cmp::Reverse(span.start));
@@ -113,5 +120,13 @@ faults = [{ at = "200s", every = "400s", times = 2, for = "30s", kill = "broker 
         }
         let spans = [0..=13, 192..=238, 400..=408, 592..=638, 792..=808, 1_016..=1_099];
         assert_eq!(recorded, Vec::from_iter(spans.into_iter().flatten()));
+
+        // With eight times the events, the margin is 1 s, and each fault has 600,000 of them.
+        let mut attention = Attention::planned(scenario.duration, 20_480_000, &plan, &[]);
+        let recorded = Vec::from_iter((0..500).filter(|second| attention.is_paid(at(*second))));
+        assert_eq!(
+            recorded,
+            Vec::from_iter([0..=6, 199..=201, 229..=231].into_iter().flatten())
+        );
     }
 }
