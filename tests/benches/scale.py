@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """scale.py OLD NEW: the cost of a company's cluster, and of commits of many partitions, in two builds of `trial`.
 
-Use builds of the same profile. Both run at once on one core, and the quicker one starts again until the other is done, so
-that they meet the same load. A build that reaches a limit is charged for the simulated seconds up to there. Needs GNU
-time.
+Use builds of the same profile. Both run at once on one core, and the quicker one starts again until the other is done,
+so that they meet the same load. A build that reaches a limit is charged for the simulated seconds up to there. Needs
+GNU time.
 """
 
 import json
