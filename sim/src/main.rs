@@ -12,6 +12,8 @@ static ALLOCATOR: Allocator = Allocator;
 const PURGE_DELAY: c_int = 15;
 /// `mi_option_generic_collect`.
 const COLLECT_INTERVAL: c_int = 34;
+/// `mi_option_minimal_purge_size`, in KiB.
+const MIN_PURGE_SIZE: c_int = 44;
 /// `mi_option_arena_max_object_size`, in KiB.
 const MAX_OBJECT_SIZE: c_int = 45;
 
@@ -70,6 +72,8 @@ unsafe impl GlobalAlloc for Allocator {
 fn main() -> std::process::ExitCode {
     // The next trial needs the memory of the last, so it goes back to the system only after five seconds.
     mi_option_set_default(PURGE_DELAY, 5_000);
+    // Returning less than a huge page would split it, and slow down every later access to the rest.
+    mi_option_set_default(MIN_PURGE_SIZE, 2 << 10);
     // Larger blocks go back to the system. A restart reads whole segments, whose memory little else could reuse.
     mi_option_set_default(MAX_OBJECT_SIZE, 4 << 10);
     // A collection visits every page, which in a large trial takes long and frees little.
