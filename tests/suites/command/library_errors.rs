@@ -13,6 +13,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_coordinators_crash_repeats_records_in_some_libraries,
     idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent,
     kafka_go_waits_for_its_first_bootstrap_broker,
+    kafka_go_keeps_committing_when_its_topic_is_recreated_with_fewer_partitions,
     a_limit_on_transactions_is_not_checked_after_a_fault,
     a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more,
     a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error,
@@ -142,6 +143,29 @@ fn kafka_go_waits_for_its_first_bootstrap_broker(place: &Place) {
     // The Java producer of the input needs 30 s to leave the frozen leader.
     assert!(longest_wait(1) > Some(48_000.0));
     assert!(longest_wait(2) < Some(40_000.0));
+}
+
+fn kafka_go_keeps_committing_when_its_topic_is_recreated_with_fewer_partitions(place: &Place) {
+    // The producer recreates the topic with one partition, and kafka-go keeps its assignment of three.
+    let scenario = r#"
+duration = "30s"
+forbid = ["remaining"]
+topics = [{ name = "orders", partitions = 3 }]
+faults = [{ at = "10s", for = "2s", delete_topic = "orders" }]
+workers = [{ name = "billing", topics = ["orders"], consumer = { "trial.client" = "LIBRARY" } }]
+
+[[producers]]
+name = "checkout"
+topic = "orders"
+rate = 10
+config = { "delivery.timeout.ms" = 5000, "request.timeout.ms" = 2000 }
+"#;
+    run(place, scenario, "kafka-go", "--seeds 0..3").ended(0);
+    // A worker that really cannot keep up still fails.
+    let slow = "--seeds 0..3 --set workers.billing.processing=4s --set settle=30s";
+    run(place, scenario, "kafka-go", slow)
+        .ended(1)
+        .prints("forbid: remaining");
 }
 
 fn a_limit_on_transactions_is_not_checked_after_a_fault(place: &Place) {

@@ -378,6 +378,12 @@ fn positions(step: &Step<'_>, position_of: impl Fn(&Assigned) -> Option<Position
         let has_read = |position: &Position| position.offset_epoch.is_some() || partition.was_read();
         let mut position = position_of(partition).filter(|position| !needs_record || has_read(position))?;
         if stops_at_record {
+            // These libraries commit only new records. A partition that a recreated topic lacks has none, and
+            // would make every commit fail.
+            let topic = step.metadata.topic(&partition.topic);
+            if topic.is_some_and(|topic| i64::from(partition.partition.0) >= i64::from(topic.partitions)) {
+                return None;
+            }
             position = partition.back_to_last_record(position);
         }
         let stored = OffsetAndMetadata {
