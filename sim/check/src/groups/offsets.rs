@@ -119,7 +119,8 @@ fn may_be_ignored(scene: &Scene<'_>, model: &Model, term: Term, commit: &OffsetC
 
 fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset: Offset) -> bool {
     let mut commits = group.offsets.of(partition).rev();
-    commits.any(|of| of.offset == Some(offset) && of.is_replicated(model)) || group.offsets.is_incomplete(partition)
+    commits.any(|commit| commit.offset == Some(offset) && commit.is_replicated(model))
+        || group.offsets.is_incomplete(partition)
 }
 
 /// A coordinator stores what consumers commit and nothing else (G3), and replicates it before it acknowledges it.
