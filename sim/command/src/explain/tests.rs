@@ -485,6 +485,10 @@ fn every_word_behind_a_key_is_explained() {
                 is_read(&with("", &fault));
             }
             "internal_topics.name" => is_read(&with("", &format!("internal_topics = [{{ {example} }}]"))),
+            "described.origins.how" => {
+                let origin = format!(r#"topic = "orders", {example}"#);
+                is_read(&with("", &format!("described = {{ origins = [{{ {origin} }}] }}")));
+            }
             key => panic!("where does a word of {key} stand?"),
         }
     }
