@@ -29,10 +29,12 @@ fn the_shipped_scenarios_are_valid_have_no_warnings_and_read_back() {
         let is_avoidable = |note: &Note| note.level.is_warning() && !note.to_string().contains("docs/kafka.md");
         assert_eq!(notes.find(is_avoidable), None, "{}", found.name);
 
-        let scenario = loaded.scenario.case(0);
+        let mut scenario = loaded.scenario.case(0).into_owned();
         let text = to_toml(&scenario);
+        // A written case has nothing left to draw.
+        scenario.undrawn_faults.clear();
         match parse(&scenario.name, "written.toml", &text) {
-            Ok(parsed) => assert_eq!(parsed.scenario, *scenario, "{text}"),
+            Ok(parsed) => assert_eq!(parsed.scenario, scenario, "{text}"),
             Err(error) => panic!("{text}\n{}", error.render(false)),
         }
     }
