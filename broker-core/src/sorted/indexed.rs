@@ -6,7 +6,7 @@ use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::{Deref, DerefMut, Index};
-use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use core::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use super::{Entry, SortedMap};
 
@@ -15,7 +15,9 @@ const SLOTS_PER_ENTRY: usize = 4;
 
 /// The indexes of the last two keys that were searched for in one slot, the newer first. They are atomic so that a
 /// look-up can correct them while the map stays `Sync`.
-type Hints = [AtomicU32; 2];
+///
+/// Reading a hint is mostly a cache miss, so they are small. An entry beyond the first 65,536 gets a wrong one.
+type Hints = [AtomicU16; 2];
 
 /// A [`SortedMap`] that remembers, by the hash of each key, where that key last was or belonged.
 ///
@@ -137,7 +139,7 @@ impl<K: Ord, V> IndexedMap<K, V> {
         let found = self.map.find(key);
         let (Ok(index) | Err(index)) = found;
         older.store(newer.load(Relaxed), Relaxed);
-        newer.store(index as u32, Relaxed);
+        newer.store(index as u16, Relaxed);
         found
     }
 }
@@ -244,6 +246,12 @@ impl<K: Clone, V: Clone> Clone for IndexedMap<K, V> {
     }
 }
 
+impl<K: PartialEq, V: PartialEq> PartialEq for IndexedMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.map == other.map
+    }
+}
+
 impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for IndexedMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.map.fmt(f)
@@ -282,6 +290,15 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn entries_that_no_hint_can_name_are_found() {
+        let map = IndexedMap::from_iter((0..70_000_u32).map(|index| (index * 2, index)));
+        for index in (0..70_000).chain(0..70_000) {
+            assert_eq!(map.get(&(index * 2)), Some(&index));
+            assert_eq!(map.get(&(index * 2 + 1)), None);
+        }
+    }
 
     proptest! {
         /// Keys that differ only in their high half share a hint.
