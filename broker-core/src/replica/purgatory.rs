@@ -8,27 +8,31 @@ use crate::replica::partition_map::PartitionMap;
 use crate::sorted::SortedMap;
 use crate::types::{Offset, TopicPartition};
 
-/// How many of the newest requests are tried before the others are searched.
-const NEWEST: usize = 8;
-
 /// Names one parked request. Ids are ordered by the time at which their requests are given up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct ParkedId {
     deadline: Instant,
     /// Counts the requests as they come.
     number: u64,
+    /// Its index in [`Parked::slots`].
+    slot: usize,
 }
 
-/// Requests in the order of their ids. Most leave near an end: they are answered at once, or expire.
+/// Requests that wait until a deadline. They are large, so they stay in their slots, and only their ids are sorted.
 pub(super) struct Parked<T> {
-    requests: VecDeque<(ParkedId, T)>,
+    ids: VecDeque<ParkedId>,
+    /// Each request with its number, since a slot is used again.
+    slots: Vec<Option<(u64, T)>>,
+    free_slots: Vec<usize>,
     count: u64,
 }
 
 impl<T> Default for Parked<T> {
     fn default() -> Self {
         Parked {
-            requests: VecDeque::new(),
+            ids: VecDeque::new(),
+            slots: Vec::new(),
+            free_slots: Vec::new(),
             count: 0,
         }
     }
@@ -39,70 +43,69 @@ impl<T> Parked<T> {
     pub fn insert(&mut self, deadline: Instant, request: T) -> ParkedId {
         self.count += 1;
         let number = self.count;
-        let id = ParkedId { deadline, number };
-        if self.requests.back().is_none_or(|(last, _)| *last < id) {
-            self.requests.push_back((id, request));
+        let slot = self.free_slots.pop().unwrap_or(self.slots.len());
+        if slot == self.slots.len() {
+            self.slots.push(None);
+        }
+        self.slots[slot] = Some((number, request));
+        let id = ParkedId { deadline, number, slot };
+        if self.ids.back().is_none_or(|last| *last < id) {
+            self.ids.push_back(id);
         } else {
-            let index = self.requests.partition_point(|(other, _)| *other < id);
-            self.requests.insert(index, (id, request));
+            self.ids.insert(self.ids.partition_point(|other| *other < id), id);
         }
         id
     }
 
     #[inline]
-    fn index_of(&self, id: ParkedId) -> Option<usize> {
-        let len = self.requests.len();
-        for index in (len.saturating_sub(NEWEST)..len).rev() {
-            if self.requests[index].0.number == id.number {
-                return Some(index);
-            }
-        }
-        self.requests.binary_search_by_key(&id, |(other, _)| *other).ok()
-    }
-
-    #[inline]
     pub fn get(&self, id: ParkedId) -> Option<&T> {
-        Some(&self.requests[self.index_of(id)?].1)
+        let (number, request) = self.slots[id.slot].as_ref()?;
+        (*number == id.number).then_some(request)
     }
 
     pub fn get_mut(&mut self, id: ParkedId) -> Option<&mut T> {
-        let index = self.index_of(id)?;
-        Some(&mut self.requests[index].1)
+        let (number, request) = self.slots[id.slot].as_mut()?;
+        (*number == id.number).then_some(request)
     }
 
     pub fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.requests.iter_mut().map(|(_, request)| request)
+        self.slots.iter_mut().flatten().map(|(_, request)| request)
     }
 
     /// Takes a request out.
     pub fn remove(&mut self, id: ParkedId) -> Option<T> {
-        self.requests.remove(self.index_of(id)?).map(|(_, request)| request)
+        let (_, request) = self.slots[id.slot].take_if(|(number, _)| *number == id.number)?;
+        self.free_slots.push(id.slot);
+        if self.ids.back().is_some_and(|last| last.number == id.number) {
+            self.ids.pop_back();
+        } else {
+            self.ids.remove(self.ids.partition_point(|other| *other < id));
+        }
+        Some(request)
     }
 
     /// Takes out those for which `gone` holds.
-    pub fn discard(&mut self, mut gone: impl FnMut(&T) -> bool) {
-        self.requests.retain(|(_, request)| !gone(request));
+    pub fn discard(&mut self, gone: impl FnMut(&T) -> bool) {
+        self.take_done(gone);
     }
 
     /// Takes out those for which `is_done` holds, in the order in which they came.
     pub fn take_done(&mut self, mut is_done: impl FnMut(&T) -> bool) -> Vec<T> {
-        let done = self.requests.iter().filter(|(_, request)| is_done(request));
-        let by_number: SortedMap<u64, ParkedId> = done.map(|(id, _)| (id.number, *id)).collect();
+        let done = self.ids.iter().filter(|id| self.get(**id).is_some_and(&mut is_done));
+        let by_number: SortedMap<u64, ParkedId> = done.map(|id| (id.number, *id)).collect();
         by_number.into_values().filter_map(|id| self.remove(id)).collect()
     }
 
     /// Takes out the next request whose time has come.
     pub fn next_expired(&mut self, now: Instant) -> Option<T> {
-        if self.deadline()? > now {
-            return None;
-        }
-        self.requests.pop_front().map(|(_, request)| request)
+        let first = self.ids.front().filter(|first| first.deadline <= now)?;
+        self.remove(*first)
     }
 
     /// When the next request is given up.
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
-        self.requests.front().map(|(first, _)| first.deadline)
+        self.ids.front().map(|first| first.deadline)
     }
 }
 
@@ -130,24 +133,35 @@ impl AppendQueue {
 
 /// Who waits for what at which partition.
 #[derive(Default)]
-pub(super) struct Waiting(PartitionMap<AppendQueue>);
+pub(super) struct Waiting {
+    queues: PartitionMap<AppendQueue>,
+    /// How many wait in all queues. It is mostly 0, and then no queue has to be looked up.
+    len: usize,
+}
 
 impl Waiting {
     /// `request` waits until everything below `required` is there.
     pub fn push(&mut self, partition: TopicPartition, required: Offset, request: ParkedId) {
-        let queue = self.0.get_or_insert_with(partition, AppendQueue::default);
+        let queue = self.queues.get_or_insert_with(partition, AppendQueue::default);
         queue.push(required, request);
+        self.len += 1;
     }
 
     /// The next request that waits for nothing above `reached`.
     #[inline]
     pub fn pop_reached(&mut self, partition: TopicPartition, reached: Offset) -> Option<ParkedId> {
-        self.0.get_mut(&partition)?.pop_reached(reached)
+        if self.len == 0 {
+            return None;
+        }
+        let request = self.queues.get_mut(&partition)?.pop_reached(reached)?;
+        self.len -= 1;
+        Some(request)
     }
 
     /// Every request that waits there, ascending by what it waits for.
     pub fn drain(&mut self, partition: TopicPartition) -> Vec<ParkedId> {
-        let queue = self.0.remove(&partition).unwrap_or_default();
+        let queue = self.queues.remove(&partition).unwrap_or_default();
+        self.len -= queue.0.len();
         queue.0.into_iter().map(|(_, request)| request).collect()
     }
 }
@@ -174,6 +188,19 @@ mod tests {
         assert_eq!(parked.next_expired(Instant(9)), None);
         assert_eq!(parked.next_expired(Instant(10)), Some('a'));
         assert_eq!(parked.deadline(), None);
+    }
+
+    #[test]
+    fn an_old_id_does_not_name_the_request_that_has_taken_its_slot() {
+        let mut parked = Parked::default();
+        let old = parked.insert(Instant(10), 'a');
+        parked.remove(old);
+        let new = parked.insert(Instant(10), 'b');
+        assert_eq!(old.slot, new.slot);
+        assert_eq!(parked.get(old), None);
+        assert_eq!(parked.get_mut(old), None);
+        assert_eq!(parked.remove(old), None);
+        assert_eq!(parked.get(new), Some(&'b'));
     }
 
     #[test]
