@@ -7,7 +7,7 @@ use crate::backoff::Backoff;
 use crate::client::network::{Availability, Network};
 use crate::machine::{Context, Instant, Outbox};
 use crate::protocol::{ErrorCode, MetadataRequest, MetadataResponse, MetadataTopic};
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::topic_pattern::TopicPattern;
 use crate::types::{Endpoint, LeaderEpoch, LeaderIdAndEpoch, Listener, NodeId, TopicId, TopicName, TopicPartition};
 
@@ -24,7 +24,7 @@ pub(super) struct Metadata {
     topics: SortedMap<TopicName, Wanted>,
     /// All topics are asked for, and those that match are kept.
     pattern: Option<Pattern>,
-    leaders: SortedMap<TopicPartition, LeaderIdAndEpoch>,
+    leaders: IndexedMap<TopicPartition, LeaderIdAndEpoch>,
     /// Leader epochs of committed offsets that were later than those in `leaders` (Kafka's `lastSeenLeaderEpochs`).
     committed_epochs: SortedMap<TopicPartition, LeaderEpoch>,
     /// Brokers are asked to create the topics that do not exist.
@@ -109,7 +109,7 @@ impl Metadata {
             brokers: Vec::new(),
             topics: SortedMap::new(),
             pattern: None,
-            leaders: SortedMap::new(),
+            leaders: IndexedMap::new(),
             committed_epochs: SortedMap::new(),
             creates_topics,
             max_age,

@@ -2,7 +2,7 @@
 //!
 //! The wire does not show what a program has processed, so only simulated readers are counted.
 
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::PositionReset;
 use broker_core::types::{GroupId, NodeId, Offset, TopicId};
 use reports::account::{self, Account, Cause, Count};
@@ -37,7 +37,7 @@ pub(crate) struct Readers {
     consumers: Vec<Work>,
     consumer_omissions: Vec<Omissions>,
     /// That index for each node that has polled, if it is such a consumer.
-    entries: SortedMap<NodeId, Option<usize>>,
+    entries: IndexedMap<NodeId, Option<usize>>,
     marks: Marks,
     senders: Senders,
     /// The indexes of each topic's sends. They are listed at the end, so that no reader has to visit all sends.

@@ -21,7 +21,12 @@ impl Work {
     /// Work of the program with these endpoints. It is reported for the one on which the record was read.
     pub(super) fn begin(shared: &Shared, endpoints: Range<usize>, record: &ConsumerRecord, attempt: u32) -> Work {
         let mut station = shared.lock();
-        let has_read = |client: &usize| station.clients[*client].consuming.read.contains(&record.partition_id());
+        let has_read = |client: &usize| {
+            station.clients[*client]
+                .consuming
+                .read
+                .contains_key(&record.partition_id())
+        };
         let share_consumer = record
             .share_consumer()
             .filter(|client| station.clients[*client].consuming.group.is_some());

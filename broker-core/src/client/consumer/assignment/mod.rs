@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::ConsumerRecords;
 use crate::protocol::{AbortedTransaction, ErrorCode, FetchPartitionResponse, RecordBatch};
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedMap, SortedSet};
 use crate::types::{LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition};
 
 mod aborted;
@@ -26,7 +26,7 @@ pub(super) use positions::{Change, Outcome};
 pub(super) struct Assignment {
     partitions: Places,
     /// The place of each partition whose id is known.
-    by_id: SortedMap<TopicPartition, usize>,
+    by_id: IndexedMap<TopicPartition, usize>,
     /// The places of those whose records the application gets, in the order in which these came.
     ready: VecDeque<usize>,
     /// How many partitions were ever assigned.

@@ -1,16 +1,16 @@
 //! Which nodes coordinate each partition of the offsets topic.
 
 use broker_core::config::BrokerConfig;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::IndexedMap;
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, PartitionIndex};
 
 use crate::model::Scene;
 
 pub(crate) struct Coordinators {
     partitions: u32,
-    running: SortedMap<(NodeId, PartitionIndex), Running>,
+    running: IndexedMap<(NodeId, PartitionIndex), Running>,
     /// The newest epoch in which each partition was loaded.
-    newest: SortedMap<PartitionIndex, LeaderEpoch>,
+    newest: IndexedMap<PartitionIndex, LeaderEpoch>,
     pub(super) terms: u32,
 }
 
@@ -36,8 +36,8 @@ impl Coordinators {
     pub(super) fn new(config: &BrokerConfig) -> Coordinators {
         Coordinators {
             partitions: config.offsets_topic_num_partitions.max(1),
-            running: SortedMap::new(),
-            newest: SortedMap::new(),
+            running: IndexedMap::new(),
+            newest: IndexedMap::new(),
             terms: 0,
         }
     }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::ProducerConfig;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{GroupId, NodeId};
 
 use crate::contract::Contract;
@@ -14,7 +14,7 @@ pub(crate) struct Workers {
     pub all: Vec<WorkerGroup>,
     /// How long load and faults last.
     duration: Duration,
-    clients: SortedMap<NodeId, Client>,
+    clients: IndexedMap<NodeId, Client>,
     /// The names of producers and workers, each with the settings of its producer.
     producers: Vec<(String, ProducerConfig)>,
     /// By the index in `all`, for workers whose number has changed.

@@ -46,7 +46,7 @@ pub(super) struct TopicSends {
     /// In nanoseconds, apart from `start_up`.
     longest_outage: u64,
     whole: Outage,
-    partitions: SortedMap<PartitionIndex, Outage>,
+    partitions: IndexedMap<PartitionIndex, Outage>,
 }
 
 /// Since when a partition or a topic has taken no write.

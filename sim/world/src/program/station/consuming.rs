@@ -6,7 +6,7 @@ use std::task::Waker;
 use broker_core::client::consumer::{CommitId, Consumer, ConsumerNotice, ConsumerRecords, Rebalance};
 use broker_core::client::share::ShareConsumer;
 use broker_core::protocol::{ErrorCode, OffsetSpec};
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{self, GroupId, Offset, TopicName};
 
 use super::Station;
@@ -26,13 +26,13 @@ pub(crate) struct Consuming {
     /// The group that it is in, if any.
     pub(crate) group: Option<GroupId>,
     /// The partitions of which it ever got records.
-    pub(crate) read: SortedSet<types::TopicPartition>,
+    pub(crate) read: IndexedMap<types::TopicPartition, ()>,
     /// The partitions that its program has assigned to it.
     pub(crate) by_hand: Vec<TopicPartition>,
     /// What its program wants for those of them whose topic is not known yet.
     pub(crate) wishes: Vec<(TopicPartition, Wish)>,
     /// The names of partitions that it has had.
-    names: SortedMap<types::TopicPartition, TopicPartition>,
+    names: IndexedMap<types::TopicPartition, TopicPartition>,
     /// What its program's next polls end with.
     pub(crate) errors: VecDeque<PollError>,
     /// Why it cannot stay in its group.
@@ -190,7 +190,7 @@ impl Station {
             polled.extend(polled_records(of_batch));
             let count = polled[before..].iter().filter(|record| !record.is_probe).count();
             if count > 0 {
-                self.clients[index].consuming.read.insert(of_batch.partition);
+                self.clients[index].consuming.read.insert(of_batch.partition, ());
             }
             for_program += count;
         }
