@@ -128,7 +128,14 @@ fn is_replicated(model: &Model, group: &Group, partition: TopicPartition, offset
 pub(crate) struct CommittedOffsets {
     /// The commits that reached a coordinator with old metadata, which may lack their partitions, and when they were
     /// sent. Each stays until its consumer has the response to a later commit of that offset.
-    premature: SortedMap<(NodeId, TopicPartition, Offset), SimTime>,
+    premature: SortedMap<NodeId, SortedMap<(TopicPartition, Offset), SimTime>>,
+}
+
+impl CommittedOffsets {
+    fn is_premature(&self, consumer: NodeId, partition: TopicPartition, offset: Offset) -> bool {
+        let commits = self.premature.get(&consumer);
+        commits.is_some_and(|commits| commits.contains_key(&(partition, offset)))
+    }
 }
 
 impl Rule for CommittedOffsets {
@@ -138,11 +145,9 @@ impl Rule for CommittedOffsets {
         if let Some(Request::OffsetCommit(commit)) = exchange.request()
             && model.wire.applied.is_behind(scene, exchange.link.server)
         {
+            let premature = self.premature.entry(scene.node).or_default();
             for (partition, committed) in &commit.partitions {
-                let sent = self
-                    .premature
-                    .entry((scene.node, *partition, committed.offset))
-                    .or_default();
+                let sent = premature.entry((*partition, committed.offset)).or_default();
                 *sent = exchange.sent.max(*sent);
             }
         }
@@ -152,10 +157,13 @@ impl Rule for CommittedOffsets {
         let Some(Request::OffsetCommit(commit)) = exchange.request() else {
             return;
         };
+        let Some(premature) = self.premature.get_mut(&scene.node) else {
+            return;
+        };
         for (partition, committed) in &commit.partitions {
-            let key = (scene.node, *partition, committed.offset);
-            if self.premature.get(&key).is_some_and(|sent| *sent < exchange.sent) {
-                self.premature.remove(&key);
+            let key = (*partition, committed.offset);
+            if premature.get(&key).is_some_and(|sent| *sent < exchange.sent) {
+                premature.remove(&key);
             }
         }
     }
@@ -182,7 +190,7 @@ impl Rule for CommittedOffsets {
             let is_owed = commit.error.is_ok()
                 || commit.error == ErrorCode::UnknownTopicOrPartition
                     && model.find(partition).is_some()
-                    && !self.premature.contains_key(&(scene.node, partition, offset))
+                    && !self.is_premature(scene.node, partition, offset)
                     && !model.may_be_confused(partition, scene.ago(slack::RECOVERY));
             if is_owed
                 && !model

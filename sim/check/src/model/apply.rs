@@ -194,8 +194,9 @@ impl Model {
         id: TopicPartition,
         update: impl FnOnce(&mut Partition, usize) -> Update<'a>,
     ) -> Change<'a> {
-        let partition = self.partition(id);
-        let (index, slot) = (partition.index, partition.slot(scene.node));
+        let index = self.place(id);
+        let partition = &mut self.partitions[index];
+        let slot = partition.slot(scene.node);
         match partition.replicas[slot].mirror.life == scene.nodes.life(scene.node) {
             true => Change::Replica(index, slot, update(partition, slot)),
             false => Change::Replica(index, slot, partition.restart(scene, slot, None)),

@@ -43,16 +43,16 @@ pub(crate) struct Nodes {
     pub disks: Disks,
 }
 
-/// A node as people call it: `broker 3`, `billing/1`.
+/// A node as people call it: `broker 3`, `billing/1`. Most are never shown, so the name is only looked up then.
 #[derive(Clone, Copy)]
 pub(crate) struct Named<'a> {
     node: NodeId,
-    name: Option<&'a String>,
+    names: &'a SortedMap<NodeId, String>,
 }
 
 impl fmt::Display for Named<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.name {
+        match self.names.get(&self.node) {
             Some(name) => f.write_str(name),
             None => write!(f, "node {}", self.node),
         }
@@ -128,8 +128,8 @@ impl Nodes {
 
     /// A node as people call it.
     pub fn named(&self, node: NodeId) -> Named<'_> {
-        let name = self.names.get(&node);
-        Named { node, name }
+        let names = &self.names;
+        Named { node, names }
     }
 
     /// Whether a node is one of the programs that have this name together.

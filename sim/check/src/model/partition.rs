@@ -9,6 +9,7 @@ use broker_core::protocol::OffsetSpec;
 use broker_core::row;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
+use smallvec::SmallVec;
 
 use super::damage::Damage;
 use super::late_expansion::DroppedExpansions;
@@ -38,6 +39,8 @@ pub(crate) struct Partition {
     pub promise: Promise,
     /// Every replica that it ever had. An index into this list is called a slot.
     pub replicas: Vec<Replica>,
+    /// The node of each slot. Replicas are large, so searching them would miss the cache for each.
+    nodes: SmallVec<[NodeId; 4]>,
     /// When the controller first committed a state for it.
     pub created: Option<SimTime>,
     /// When the controller last replaced an ISR that was smaller than `min.insync.replicas`.
@@ -226,6 +229,7 @@ impl Partition {
             is_transaction_log: false,
             is_share_log: false,
             replicas: Vec::new(),
+            nodes: SmallVec::new(),
             created: None,
             left_small_isr: None,
             state: None,
@@ -284,6 +288,7 @@ impl Partition {
     pub(super) fn slot(&mut self, node: NodeId) -> usize {
         self.slot_of(node).unwrap_or_else(|| {
             self.replicas.push(Replica::new(node));
+            self.nodes.push(node);
             self.replicas.len() - 1
         })
     }
@@ -295,7 +300,7 @@ impl Partition {
 
     #[inline]
     pub fn slot_of(&self, node: NodeId) -> Option<usize> {
-        self.replicas.iter().position(|replica| replica.node == node)
+        self.nodes.iter().position(|other| *other == node)
     }
 
     #[inline]

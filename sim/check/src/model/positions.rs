@@ -187,7 +187,7 @@ impl Model {
             // An offset of a truncated or deleted log says nothing about the records that have taken its place.
             let is_obsolete = self
                 .find(partition)
-                .is_some_and(|log| offset > log.ledger.end() && self.has_reused_offsets(log));
+                .is_some_and(|log| self.has_reused_offsets(log) && offset > log.ledger.end());
             if is_obsolete {
                 self.positions.begin(group, partition, Offset::ZERO);
             } else {

@@ -83,19 +83,24 @@ impl Replica {
 #[derive(Default)]
 pub(crate) struct WatermarkHistory {
     past: Vec<(SimTime, Offset)>,
+    /// The time of the newest sample in `past`. Reading it there would miss the cache at each change.
+    sampled: Option<SimTime>,
     last: (SimTime, Offset),
 }
 
 impl WatermarkHistory {
     pub(super) fn since(now: SimTime) -> WatermarkHistory {
-        let (past, last) = (Vec::new(), (now, Offset::ZERO));
-        WatermarkHistory { past, last }
+        WatermarkHistory {
+            last: (now, Offset::ZERO),
+            ..WatermarkHistory::default()
+        }
     }
 
     #[inline]
     pub(super) fn record(&mut self, now: SimTime, to: Offset) {
-        let is_due = |(sampled, _): &(SimTime, Offset)| self.last.0.0 - sampled.0 >= 1_000_000_000;
-        if self.past.last().is_none_or(is_due) {
+        let is_due = |sampled: SimTime| self.last.0.0 - sampled.0 >= 1_000_000_000;
+        if self.sampled.is_none_or(is_due) {
+            self.sampled = Some(self.last.0);
             self.past.push(self.last);
         }
         self.last = (now, to);

@@ -2,12 +2,12 @@
 
 use core::ops::{Index, IndexMut};
 use core::time::Duration;
-use std::collections::VecDeque;
 
 use broker_core::config::millis;
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Acks, ApiKey, IsolationLevel, Request};
 use broker_core::types::{NodeId, TopicPartition};
+use smallvec::SmallVec;
 
 use crate::history::{Link, SimTime};
 use crate::model::nodes::Nodes;
@@ -34,8 +34,8 @@ pub(crate) struct Connection {
     pub served: Option<SimTime>,
     /// When it was opened, until a request is sent over it.
     pub opening: Option<SimTime>,
-    /// Oldest first.
-    pub exchanges: VecDeque<Exchange>,
+    /// Oldest first. Most connections have one at a time, which is kept inline.
+    pub exchanges: SmallVec<[Exchange; 1]>,
     /// The session id and epoch of the last two fetches, oldest first.
     pub fetch_epochs: [(i32, i32); 2],
     /// Until when the server does not read it, because it throttles the client.
@@ -106,7 +106,7 @@ impl Connections {
             used: scene.at.time,
             served: None,
             opening: Some(scene.at.time),
-            exchanges: VecDeque::new(),
+            exchanges: SmallVec::new(),
             fetch_epochs: Default::default(),
             muted_until: SimTime(0),
             is_hung_up: false,
@@ -180,7 +180,7 @@ impl Connection {
             },
             _ => Asked::Other(Box::new(request.clone())),
         };
-        self.exchanges.push_back(Exchange {
+        self.exchanges.push(Exchange {
             link: self.link,
             id,
             sent: now,
@@ -193,9 +193,6 @@ impl Connection {
 
     #[inline]
     fn index_of(&self, id: RequestId) -> Option<usize> {
-        if self.exchanges.front()?.id == id {
-            return Some(0);
-        }
         self.exchanges.iter().position(|exchange| exchange.id == id)
     }
 
@@ -228,9 +225,11 @@ impl Connection {
     #[inline]
     pub fn returned(&mut self, now: SimTime, id: RequestId) -> Option<Exchange> {
         self.used = now;
-        let exchange = match self.index_of(id)? {
-            0 => self.exchanges.pop_front(),
-            index => self.exchanges.remove(index),
+        let index = self.index_of(id)?;
+        let exchange = if index + 1 == self.exchanges.len() {
+            self.exchanges.pop()
+        } else {
+            Some(self.exchanges.remove(index))
         };
         exchange.filter(|_| self.is_open)
     }
@@ -248,7 +247,7 @@ impl Connection {
 
     /// Since when the client has waited for something, and how long its request allows the server to hold the response.
     pub fn waits(&self) -> Option<(SimTime, Duration)> {
-        let Some(oldest) = self.exchanges.front() else {
+        let Some(oldest) = self.exchanges.first() else {
             return self.opening.map(|since| (since, Duration::ZERO));
         };
         let allowed = match (&oldest.asked, oldest.request()) {
