@@ -60,7 +60,7 @@ impl From<Value> for Fields {
 }
 
 /// An offset, or a number of records. Unless it says otherwise, that counts from the beginning of the trial.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Quantity {

@@ -111,7 +111,7 @@ impl Recorder {
     fn complete(&mut self, record: &RunRecord, end: At) {
         sort(&mut self.items);
         let recorded = self.items.len();
-        let lost = core::mem::take(&mut self.in_flight).into_iter().flatten();
+        let lost = core::mem::take(&mut self.in_flight).into_values().flatten();
         let lost = lost.filter(|message| message.sent.time + IN_FLIGHT < end.time);
         self.items.extend(lost.map(|message| Item {
             at: message.sent,

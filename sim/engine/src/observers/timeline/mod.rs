@@ -20,8 +20,8 @@ mod positions;
 mod select;
 mod transactions;
 
-use core::mem::{discriminant, take};
-use std::collections::VecDeque;
+use core::mem::take;
+use std::collections::{BTreeMap, VecDeque};
 
 use broker_core::machine::RequestId;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
@@ -39,6 +39,7 @@ use attention::{Attention, START_UP};
 use item::{Body, Content, Item, Message};
 pub(crate) use missing::missing_moments;
 use names::Directory;
+use offsets::SkippedOffsets;
 use picture::Camera;
 use select::{Budget, Class, Omitted};
 use transactions::Transactions;
@@ -63,11 +64,10 @@ pub(crate) struct Recorder {
     attention: Attention,
     /// The steps of findings and their witnesses, if an earlier run of the trial has shown them.
     wanted_steps: Vec<u64>,
-    /// The latest skipped facts of each kind that changed a log's offsets. They are added before the next item, so that
-    /// the offsets are exact there.
-    skipped_offsets: IndexedMap<(NodeId, TopicPartition), Vec<(At, Event)>>,
-    /// By [`Link::number`], oldest first.
-    in_flight: Vec<VecDeque<Box<Message>>>,
+    /// These facts are added before the next item, so that the logs' offsets are exact there.
+    skipped_offsets: IndexedMap<(NodeId, TopicPartition), SkippedOffsets>,
+    /// By [`Link::number`], oldest first. It has no empty queues, so that it is small while messages are skipped.
+    in_flight: BTreeMap<usize, VecDeque<Box<Message>>>,
     /// The offset of the newest metadata record that any node has applied, and the step in which the first one did.
     applied: Option<(Offset, u64)>,
     /// The weight of the items that were added since the last thinning.
@@ -98,7 +98,7 @@ impl Recorder {
             attention: Attention::constant(),
             wanted_steps: Vec::new(),
             skipped_offsets: IndexedMap::new(),
-            in_flight: Vec::new(),
+            in_flight: BTreeMap::new(),
             applied: None,
             weight: 0,
             max_weight: if cost::estimate(scenario).events > LONG_TRIAL_EVENTS {
@@ -156,29 +156,26 @@ impl Recorder {
     }
 
     fn note_skipped_offsets(&mut self, at: At, node: NodeId, event: &Event) {
-        let Some(partition) = offsets::log_of(event) else {
-            return;
-        };
-        let latest = self.skipped_offsets.entry((node, partition)).or_default();
-        for (time, earlier) in latest.iter_mut() {
-            if discriminant(earlier) == discriminant(event) {
-                (*time, *earlier) = (at, event.clone());
-                return;
-            }
+        if let Some(partition) = offsets::log_of(event) {
+            self.skipped_offsets
+                .entry((node, partition))
+                .or_default()
+                .note(at, event);
         }
-        latest.push((at, event.clone()));
     }
 
     #[cold]
     fn add_skipped_offsets(&mut self) {
-        for ((node, _), facts) in take(&mut self.skipped_offsets) {
-            self.omitted.uncount_routine(facts.len() as u64);
-            self.items.extend(facts.into_iter().map(|(at, event)| Item {
-                at,
-                node,
-                kind: Kind::Replication,
-                body: Body::Fact(event),
-            }));
+        for ((node, _), skipped) in take(&mut self.skipped_offsets) {
+            for (at, event) in skipped.into_facts() {
+                self.omitted.uncount_routine(1);
+                self.items.push(Item {
+                    at,
+                    node,
+                    kind: Kind::Replication,
+                    body: Body::Fact(event),
+                });
+            }
         }
     }
 
@@ -247,10 +244,7 @@ impl Recorder {
             is_error,
             content,
         };
-        if self.in_flight.len() <= link.number {
-            self.in_flight.resize_with(link.number + 1, VecDeque::new);
-        }
-        let in_flight = &mut self.in_flight[link.number];
+        let in_flight = self.in_flight.entry(link.number).or_default();
         if id == EXCHANGE {
             in_flight.retain(|earlier| !earlier.is(link, id, message.is_response()));
         }
@@ -283,12 +277,14 @@ impl Recorder {
         if !self.disconnected.is_empty() {
             self.disconnected.remove(&(to, from));
         }
-        let in_flight = self.in_flight.get_mut(link.number).filter(|all| !all.is_empty());
-        let Some(in_flight) = in_flight else {
+        let Some(in_flight) = self.in_flight.get_mut(&link.number) else {
             return;
         };
         let index = in_flight.iter().position(|message| message.is(link, id, is_response));
         if let Some(mut message) = index.and_then(|index| in_flight.remove(index)) {
+            if in_flight.is_empty() {
+                self.in_flight.remove(&link.number);
+            }
             message.has_arrived = true;
             let kind = if message.is_error { Kind::Error } else { Kind::Message };
             self.add(at, to, kind, Body::Message(message));

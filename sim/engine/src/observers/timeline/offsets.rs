@@ -1,7 +1,9 @@
 //! A replica's offsets, as its facts tell them.
 
-use broker_core::trace::Event;
+use broker_core::trace::{Appended, Event, Flushed, HighWatermarkChanged};
 use broker_core::types::{Offset, TopicPartition};
+
+use crate::history::At;
 
 #[derive(Clone, Copy, PartialEq, Default)]
 pub(super) struct Ends {
@@ -55,5 +57,34 @@ impl Ends {
             high_watermark: self.high_watermark.min(end),
             flushed: self.flushed.min(end),
         };
+    }
+}
+
+/// The latest routine fact of each kind that changed a replica's offsets, and that the timeline has skipped.
+#[derive(Default)]
+pub(super) struct SkippedOffsets {
+    appended: Option<(At, Appended)>,
+    flushed: Option<(At, Flushed)>,
+    high_watermark: Option<(At, HighWatermarkChanged)>,
+}
+
+impl SkippedOffsets {
+    pub fn note(&mut self, at: At, event: &Event) {
+        match event {
+            Event::Appended(fact) => self.appended = Some((at, fact.clone())),
+            Event::Flushed(fact) => self.flushed = Some((at, fact.clone())),
+            Event::HighWatermarkChanged(fact) => self.high_watermark = Some((at, fact.clone())),
+            _ => unreachable!("other changes of a log are not routine, so they are never skipped"),
+        }
+    }
+
+    pub fn into_facts(self) -> impl Iterator<Item = (At, Event)> {
+        let facts = [
+            self.appended.map(|(at, fact)| (at, Event::Appended(fact))),
+            self.flushed.map(|(at, fact)| (at, Event::Flushed(fact))),
+            self.high_watermark
+                .map(|(at, fact)| (at, Event::HighWatermarkChanged(fact))),
+        ];
+        facts.into_iter().flatten()
     }
 }

@@ -28,6 +28,9 @@ enum Key {
     Count(Quantity, NodeId),
 }
 
+/// What a client and a broker send each other, from the first node to the second.
+type Flow = (Quantity, NodeId, NodeId);
+
 #[derive(Default)]
 struct Replica {
     ends: Ends,
@@ -62,8 +65,10 @@ pub(super) struct Camera {
     frames: Frames<Key>,
     /// Those of internal topics are left out.
     replicas: IndexedMap<(NodeId, TopicPartition), Replica>,
+    /// The total of each flow, up to the next frame.
+    flows: IndexedMap<Flow, i64>,
     /// Traffic that was observed ahead of the facts, and belongs to a later frame.
-    early: VecDeque<(u64, Key, i64)>,
+    early: VecDeque<(u64, Flow, i64)>,
     zones: Vec<(NodeId, String)>,
     consumers: BTreeSet<NodeId>,
     positions: Positions,
@@ -82,6 +87,7 @@ impl Camera {
         Camera {
             frames: Frames::new(),
             replicas: IndexedMap::new(),
+            flows: IndexedMap::new(),
             early: VecDeque::new(),
             zones,
             consumers: BTreeSet::new(),
@@ -105,11 +111,14 @@ impl Camera {
 
     #[inline(never)]
     fn take(&mut self) {
-        while let Some(&(time, key, records)) = self.early.front()
+        while let Some(&(time, flow, records)) = self.early.front()
             && time <= self.frames.next()
         {
-            *self.frames.value(key) += records;
+            *self.flows.entry(flow).or_default() += records;
             self.early.pop_front();
+        }
+        for (&(quantity, from, to), total) in &self.flows {
+            *self.frames.value(Key::Flow(quantity, from, to)) = *total;
         }
         for (&(node, partition), replica) in self.replicas.iter_mut() {
             replica.count_copied(node, &mut self.frames);
@@ -260,30 +269,27 @@ impl Camera {
     }
 
     pub fn traffic(&mut self, at: At, link: Link, traffic: Traffic<'_>, names: &Directory) {
-        let (key, count) = match traffic {
+        let (flow, count) = match traffic {
             _ if !names.is_client(link.client) => return,
             Traffic::Asked(_, Request::Produce(body)) => {
                 let count = body.partitions.iter().map(|(_, batch)| records(batch)).sum();
-                (Key::Flow(Quantity::Produced, link.client, link.server), count)
+                ((Quantity::Produced, link.client, link.server), count)
             }
             Traffic::Returned(_, Response::Produce(body)) => {
                 let acks = body.partitions.iter().filter(|partition| partition.error.is_ok());
-                (
-                    Key::Flow(Quantity::Acknowledged, link.server, link.client),
-                    acks.count() as i64,
-                )
+                ((Quantity::Acknowledged, link.server, link.client), acks.count() as i64)
             }
             Traffic::Returned(_, Response::Fetch(body)) => {
                 let batches = body.partitions.iter().flat_map(|partition| partition.records.iter());
                 (
-                    Key::Flow(Quantity::Fetched, link.server, link.client),
+                    (Quantity::Fetched, link.server, link.client),
                     batches.map(records).sum(),
                 )
             }
             Traffic::Returned(_, Response::ShareFetch(body)) => {
                 let ranges = body.partitions.iter().flat_map(|partition| &partition.acquired);
                 let count = ranges.map(|range| range.last_offset.0 - range.first_offset.0 + 1).sum();
-                (Key::Flow(Quantity::Fetched, link.server, link.client), count)
+                ((Quantity::Fetched, link.server, link.client), count)
             }
             _ => return,
         };
@@ -292,9 +298,9 @@ impl Camera {
             return;
         }
         if time <= self.frames.next() {
-            *self.frames.value(key) += count;
+            *self.flows.entry(flow).or_default() += count;
         } else {
-            self.early.push_back((time, key, count));
+            self.early.push_back((time, flow, count));
         }
     }
 
