@@ -12,6 +12,7 @@ use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ClientId, Listener, NodeId};
+use smallvec::SmallVec;
 
 pub(super) use super::segment::Direction;
 use super::segment::{Payload, Segment};
@@ -195,8 +196,8 @@ pub(super) struct ConnectionState {
     pub(super) hole: [bool; 2],
     /// Whether a fault holds messages of this direction: later ones queue behind them.
     pub(super) held: [bool; 2],
-    /// The requests that have reached the server and wait for their answers, in their order.
-    unanswered: VecDeque<Waiting>,
+    /// The requests that have reached the server and wait for their answers, in their order. Mostly there is only one.
+    unanswered: SmallVec<[Waiting; 1]>,
     /// The requests that have none.
     pub(super) sockets: Sockets,
     windows: [Window; 2],
@@ -215,7 +216,7 @@ impl ConnectionState {
     /// A request has reached the server, which will answer it.
     #[inline]
     pub(super) fn asked(&mut self, id: RequestId, request: &Request, since: u64) {
-        self.unanswered.push_back(Waiting {
+        self.unanswered.push(Waiting {
             id,
             api: request.api_key(),
             since,
@@ -230,20 +231,19 @@ impl ConnectionState {
 
     /// The oldest request that waits for its answer.
     pub(super) fn oldest_waiting(&self) -> Option<Waiting> {
-        self.unanswered.front().copied()
+        self.unanswered.first().copied()
     }
 
     /// The server answers a request. What is wrong with that.
     #[inline]
     pub(super) fn answered(&mut self, id: RequestId, response: &Response, now: u64) -> Option<Neglect> {
-        if self.unanswered.front()?.id != id {
-            let place = self.unanswered.iter().position(|waiting| waiting.id == id)?;
-            self.unanswered.remove(place);
-            return Some(Neglect::Overtaken);
-        }
+        let index = self.unanswered.iter().position(|waiting| waiting.id == id)?;
         let Waiting {
             api, since, timeout, ..
-        } = self.unanswered.pop_front()?;
+        } = self.unanswered.remove(index);
+        if index > 0 {
+            return Some(Neglect::Overtaken);
+        }
         let timeout = timeout.filter(|_| has_timed_out(response))?;
         let waited = Duration::from_nanos(now - since);
         // Clocks may be fast, but not by that much.
@@ -522,7 +522,7 @@ impl Network {
             left: [0; 2],
             hole: [false; 2],
             held: [false; 2],
-            unanswered: VecDeque::new(),
+            unanswered: SmallVec::new(),
             sockets: Sockets::new(of_client.send, of_server.receive),
             windows: [
                 Window::new(of_client.send, of_server.receive),

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// How many events may wait in front of the heap.
-const SOON: usize = 64;
+const SOON: usize = 128;
 /// How far ahead they may be, in nanoseconds. Distant timers would fill their list for good.
 const HORIZON: u64 = 10_000_000;
 
