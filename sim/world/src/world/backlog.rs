@@ -1,10 +1,10 @@
 //! Events buffered for the observer.
 //!
-//! An observer only looks: nothing that it does changes the trial. It is shown what happened some hundred things at a
-//! time, so that the code of the checks is in the processor's cache when it is needed, and that of the world and the brokers
-//! stays there in between.
+//! An observer only looks: nothing that it does changes the trial. It is shown what happened in batches, so that the
+//! code of the checks is in the processor's cache when it is needed, and that of the world and the brokers stays there in
+//! between.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Request, Response};
@@ -14,13 +14,17 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
 
-/// So many things are shown at a time.
-const AT_A_TIME: usize = 256;
+/// A small cluster fits in the processor's cache, and a large batch would evict it. A large cluster evicts the code
+/// instead, which each batch has to load again. So the size of a batch grows with the number of partitions.
+const BATCH_SIZE_PER_PARTITION: usize = 8;
+const BATCH_SIZES: RangeInclusive<usize> = 256..=16_384;
 
 /// An observer, and what it has yet to see, in order.
 pub(super) struct Backlog<'a> {
     /// A trait object, so that the world's code is generated once, in this crate, rather than in every crate that runs one.
     observer: &'a mut dyn Observer,
+    /// The observer catches up when this many events are waiting.
+    batch_size: usize,
     unseen: Vec<Seen>,
     /// The lines of the history among that. They come in runs, which are moved in one piece.
     entries: Vec<Entry>,
@@ -64,13 +68,15 @@ impl Commit {
 }
 
 impl<'a> Backlog<'a> {
-    pub(super) fn new(observer: &'a mut dyn Observer, is_from_wire: bool) -> Backlog<'a> {
+    pub(super) fn new(observer: &'a mut dyn Observer, partitions: usize, is_from_wire: bool) -> Backlog<'a> {
+        let batch_size = (partitions * BATCH_SIZE_PER_PARTITION).clamp(*BATCH_SIZES.start(), *BATCH_SIZES.end());
         Backlog {
+            batch_size,
             is_from_wire,
             wants_stored: observer.wants_stored(),
             observer,
-            unseen: Vec::with_capacity(AT_A_TIME),
-            entries: Vec::with_capacity(AT_A_TIME),
+            unseen: Vec::with_capacity(batch_size),
+            entries: Vec::with_capacity(batch_size),
             committing: SortedSet::new(),
         }
     }
@@ -87,7 +93,7 @@ impl<'a> Backlog<'a> {
         let is_urgent = entries.iter().any(|entry| matches!(entry.what, What::Environment(_)));
         self.unseen.push(Seen::Entries(entries.len()));
         self.entries.append(entries);
-        if is_urgent || self.unseen.len() + self.entries.len() >= AT_A_TIME {
+        if is_urgent || self.unseen.len() + self.entries.len() >= self.batch_size {
             self.catch_up();
         }
     }
@@ -153,7 +159,7 @@ impl<'a> Backlog<'a> {
     #[inline(always)]
     fn add(&mut self, seen: Seen) {
         self.unseen.push(seen);
-        if self.unseen.len() >= AT_A_TIME {
+        if self.unseen.len() >= self.batch_size {
             self.catch_up();
         }
     }
@@ -220,7 +226,7 @@ mod tests {
         });
         let (id, response) = (RequestId(1), request.error_response(ErrorCode::NotCoordinator));
         let mut seen = Kinds(Vec::new());
-        let mut backlog = Backlog::new(&mut seen, false);
+        let mut backlog = Backlog::new(&mut seen, 1, false);
         for (number, traffic) in [
             (0, Traffic::Asked(id, &request)),
             (0, Traffic::Received(id)),
