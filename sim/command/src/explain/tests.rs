@@ -489,6 +489,17 @@ fn every_word_behind_a_key_is_explained() {
                 let origin = format!(r#"topic = "orders", {example}"#);
                 is_read(&with("", &format!("described = {{ origins = [{{ {origin} }}] }}")));
             }
+            key if key.starts_with("workers.autoscale") => {
+                let keys = match key.split('.').collect::<Vec<_>>()[2..] {
+                    [direction, "policies", _] => {
+                        format!("{direction}.policies = [{{ {example}, value = 1, periodSeconds = 15 }}]")
+                    }
+                    [direction, _] => format!("{direction} = {{ {example} }}"),
+                    _ => example.to_owned(),
+                };
+                let worker = format!("name = 'w', topics = ['orders'], autoscale = {{ {keys} }}");
+                is_read(&with("", &format!("workers = [{{ {worker} }}]")));
+            }
             key => panic!("where does a word of {key} stand?"),
         }
     }
