@@ -73,7 +73,7 @@ fn check_drills(case: &Case<'_>, checks: &mut Checks) {
         folder.drill(&after, "broker-crash", "after", "--baseline before").exit == 1
     };
     if fails(&case.scenario) {
-        let beside = case.scenario.adding("producers", producers("backfill", "1"));
+        let beside = case.scenario.adding("producers", producers("tracker", "1"));
         checks.assert("a known weakness", fails(&beside), &beside, || {
             "it hides that the producer kiosk goes from acks=all to acks=1".to_owned()
         });
