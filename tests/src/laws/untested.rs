@@ -121,7 +121,11 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         .scenario
         .with_measures(vec![json!({ "that": format!("lag({reader})"), "below": 1_000_000 })]);
     let scenario = scenario.with("at_most", json!({ "failed": 1_000_000 }));
-    let slower = scenario.editing("producers", |producers| producers["config"]["linger.ms"] = json!(900));
+    // A commit flushes, so a short transaction does not wait for `linger.ms`.
+    let lingers = |producers: &Value| producers["transactions"].is_null();
+    let slower = scenario
+        .editing("producers", |producers| producers["config"]["linger.ms"] = json!(900))
+        .filter(|slower| slower.list("producers").iter().any(lingers));
     let variants = [
         Some(("a removed scenario", scenario.clone())),
         Some(("a removed fault", scenario.with("faults", json!([])))),
