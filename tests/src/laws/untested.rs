@@ -121,8 +121,11 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         .scenario
         .with_measures(vec![json!({ "that": format!("lag({reader})"), "below": 1_000_000 })]);
     let scenario = scenario.with("at_most", json!({ "failed": 1_000_000 }));
-    // A commit flushes, so a short transaction does not wait for `linger.ms`.
-    let lingers = |producers: &Value| producers["transactions"].is_null();
+    // A commit flushes, so a transaction of the default duration is too short to wait for `linger.ms`.
+    let lingers = |producers: &Value| {
+        let transactions = &producers["transactions"];
+        transactions.is_null() || transactions["duration"].is_string()
+    };
     let slower = scenario
         .editing("producers", |producers| producers["config"]["linger.ms"] = json!(900))
         .filter(|slower| slower.list("producers").iter().any(lingers));
