@@ -88,6 +88,48 @@ fn assert_causes(count: Count, expected: &[Cause], text: &str, cured: &str) {
 }
 
 #[test]
+fn compaction_hides_only_the_records_that_a_group_has_not_read() {
+    let topic = "config = { cleanup.policy = 'compact', segment.ms = 1000, min.cleanable.dirty.ratio = 0.01 }";
+    let billed = |faults: &[&str], workers: &str| {
+        let text = shop(
+            topic,
+            "keys = { distribution = 'uniform', count = 5 }",
+            faults,
+            &billing(workers),
+        );
+        let account = account(
+            &format!("cluster.config.log.cleaner.backoff.ms = 500\nwarm_start = true\n{text}"),
+            0,
+        );
+        (
+            account.topics["orders"].acknowledged.records,
+            account.groups["billing"].clone(),
+        )
+    };
+    for (count, workers) in [
+        (Count::Skipped, "failure = 0.3"),
+        (Count::Skipped, "poison = 0.3\nshare = {}"),
+        (
+            Count::DeadLettered,
+            "poison = 0.3\nprogram = 'blocking-retry'\nbackoff = '1ms'\ndead_letter_topic = 'dead'\n\
+             [[topics]]\nname = 'dead'\nreplication_factor = 2",
+        ),
+    ] {
+        let (acknowledged, group) = billed(&[], workers);
+        assert!(
+            group.get(count).unwrap().records > acknowledged / 5,
+            "{workers}: {group:?}"
+        );
+        assert_eq!(group.records(), acknowledged, "{workers}");
+    }
+    for workers in ["", "share = {}"] {
+        let (acknowledged, group) = billed(&[WORKER_STOPS], workers);
+        assert!(group.records() < acknowledged - 100, "{workers}: {group:?}");
+        assert_eq!(group.skipped, Amount::exact(0), "{workers}");
+    }
+}
+
+#[test]
 fn acks_are_the_cause_of_a_loss_that_acks_all_prevents() {
     let cut_off = |acks: &str| shop(UNCLEAN, &format!("config.acks = {acks}"), &[CUT_OFF], "");
     assert_causes(Count::Lost, &[Cause::AcksOne], &cut_off("1"), &cut_off("'all'"));

@@ -113,6 +113,34 @@ impl<'a> Skips<'a> {
         }
     }
 
+    /// Whether the reader itself dropped a record that was still in the log.
+    pub fn has_dropped(&self, omissions: &Omissions, send: Send) -> bool {
+        let model = self.model;
+        if omissions.given_up.contains(send.uid) {
+            return true;
+        }
+        let Some((index, offset)) = send.location() else {
+            return false;
+        };
+        let partition = model.partitions[index].id;
+        match self.reader {
+            Reader::Group(group) => group
+                .work
+                .flags(partition, offset, send.uid)
+                .has(Flags::COMMITTED_EARLY),
+            Reader::ShareGroup(id) => {
+                let share = model.shares.find(id, partition);
+                match share.and_then(|share| share.ending(model, offset)) {
+                    Some((_, Ending::Accepted | Ending::Rejected)) => true,
+                    // The offset of a record that compaction has removed is archived too, but before the limit.
+                    Some((_, Ending::Exhausted(deliveries))) => deliveries >= model.share_settings(id).delivery_limit,
+                    _ => false,
+                }
+            }
+            Reader::Consumers(_) => false,
+        }
+    }
+
     pub fn cause(&mut self, omissions: &Omissions, original: Send) -> Cause {
         if omissions.given_up.contains(original.uid) {
             return Cause::GaveUp;

@@ -143,7 +143,12 @@ impl Work {
                 None => removed_before_loss(model, send.uid),
             };
             let mut causes = [None; 2];
-            let fate = if !record.is_some_and(|record| record.is_for_programs(inputs.isolation)) {
+            // Compaction takes a record from a reader only if it comes first.
+            let was_offered = record.is_some_and(|record| {
+                record.is_for_programs(inputs.isolation)
+                    || record.is_removed && (forwarded.is_some() || skips.has_dropped(inputs.omissions, send))
+            });
+            let fate = if !was_offered {
                 let (fate, cause) = trial.unwritten.get(&send.uid).unwrap_or(&(Fate::Compacted, None));
                 causes[0] = *cause;
                 *fate
