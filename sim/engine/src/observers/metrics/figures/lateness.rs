@@ -139,7 +139,11 @@ impl<'a> Lateness<'a> {
         let mut shares = BTreeMap::new();
         for (fate, tallies) in &self.setbacks {
             let share = |period: &Range<u64>| {
-                let setbacks: u64 = tallies.range(period.clone()).map(|(_, tally)| tally.records).sum();
+                // A record that was still waiting when the fault began may have failed because of it.
+                let earlier = tallies
+                    .range(period.clone())
+                    .filter(|(second, _)| !follows_attempt(*fate) || caught_up(self.delays, **second) <= fault);
+                let setbacks: u64 = earlier.map(|(_, tally)| tally.records).sum();
                 setbacks as f64 / self.offered(period.clone()).max(1) as f64
             };
             let mut seen = Vec::from_iter(periods.iter().map(share));
@@ -200,11 +204,15 @@ impl<'a> Lateness<'a> {
                 .iter()
                 .filter(|wait| wait.start < fault && wait.end + PERIOD > fault)
         };
-        recent().find(|wait| wait.end > fault && waited(wait) > usual.limit)?;
-        Some(Usual {
-            limit: self.limit(recent().map(waited).max()?),
-            shares: usual.shares.clone(),
-        })
+        if recent().any(|wait| wait.end > fault && waited(wait) > usual.limit) {
+            return Some(Usual {
+                limit: self.limit(recent().map(waited).max()?),
+                shares: usual.shares.clone(),
+            });
+        }
+        // Records that retention deletes unread, say, leave no wait. If most go that way, an outage can add few more.
+        let is_mostly_given_up = |(fate, share): (&Fate, &f64)| !follows_attempt(*fate) && *share > 0.5;
+        usual.shares.iter().any(is_mostly_given_up).then(|| usual.clone())
     }
 
     fn limit(&self, usual_wait: Duration) -> Duration {
@@ -335,11 +343,8 @@ impl<'a> Lateness<'a> {
 
     /// When records were done again after a run of setbacks.
     fn resumed(&self, run: &Run) -> SimTime {
-        let next = (run.last..self.delays.seconds.len() as u64).find_map(|index| {
-            let second = self.delays.seconds.at(index as usize);
-            (second.attempted > 0).then(|| SimTime(index * SECOND + second.caught_up * MILLISECOND))
-        });
-        let resumed = next.unwrap_or(self.load_end);
+        let next = (run.last..self.delays.seconds.len() as u64).find(|index| self.attempted(*index..index + 1) > 0);
+        let resumed = next.map_or(self.load_end, |index| caught_up(self.delays, index));
         resumed.max(run.until).min(self.end)
     }
 
@@ -349,10 +354,7 @@ impl<'a> Lateness<'a> {
     }
 
     fn offered(&self, seconds: Range<u64>) -> u64 {
-        let unattempted = self
-            .setbacks
-            .iter()
-            .filter(|(fate, _)| !matches!(fate, Fate::Retried | Fate::DeadLettered));
+        let unattempted = self.setbacks.iter().filter(|(fate, _)| !follows_attempt(**fate));
         let tallies = unattempted.flat_map(|(_, tallies)| tallies.range(seconds.clone()));
         tallies.map(|(_, tally)| tally.records).sum::<u64>() + self.attempted(seconds.clone())
     }
@@ -366,6 +368,17 @@ impl Usual {
             *share = share.min(earlier.shares[fate]);
         }
     }
+}
+
+/// When the last long wait ended among the records that were due in a second, or else when that second began.
+pub(super) fn caught_up(delays: &Delays, second: u64) -> SimTime {
+    let millis = delays.seconds.get(second as usize).map_or(0, |second| second.caught_up);
+    SimTime(second * SECOND + millis * MILLISECOND)
+}
+
+/// Whether a record with this setback had an attempt.
+fn follows_attempt(fate: Fate) -> bool {
+    matches!(fate, Fate::Retried | Fate::DeadLettered)
 }
 
 /// The log-likelihood ratio of a run's own share of setbacks against the usual one.
@@ -388,6 +401,10 @@ mod tests {
     /// What becomes of a record: it waits for this many seconds, or has this setback.
     type Outcome = Result<f64, Fate>;
 
+    fn time(seconds: u64) -> SimTime {
+        SimTime(seconds * SECOND)
+    }
+
     /// When the last late record was done, of ten a second that are due for 200 s.
     fn recovered(failure_share: f64, outcome: impl Fn(f64, u64) -> Outcome) -> Option<u64> {
         let mut delays = Delays::default();
@@ -404,7 +421,6 @@ mod tests {
                 Err(fate) => delays.setbacks.push(Setback::new(due, 1, fate)),
             }
         }
-        let time = |seconds| SimTime(seconds * SECOND);
         let lateness = Lateness::new(
             &delays,
             time(0)..time(200),
@@ -490,6 +506,40 @@ mod tests {
                 }
             };
             assert_eq!(recovered(0.0, outage), Some(110), "{fate:?}");
+        }
+    }
+
+    #[test]
+    fn records_that_were_mostly_given_up_before_a_fault_were_already_late() {
+        for (skipped_of_ten, expected) in [(9, true), (4, false)] {
+            let mut delays = Delays::default();
+            for index in 0..2_000 {
+                let due = SimTime(index * SECOND / 10);
+                if index % 10 < skipped_of_ten {
+                    delays.setbacks.push(Setback::new(due, 1, Fate::Skipped));
+                } else {
+                    delays.done_at_once(due, due);
+                }
+            }
+            let lateness = Lateness::new(&delays, time(0)..time(200), time(210), Stated::default());
+            let backlog = lateness.beside_backlog(time(FAULT), &lateness.usual(time(FAULT)));
+            assert_eq!(backlog.is_some(), expected, "{skipped_of_ten}");
+        }
+    }
+
+    #[test]
+    fn failures_are_usual_only_if_they_happened_before_the_fault() {
+        for (is_waiting, expected) in [(true, 0.0), (false, 1.0)] {
+            let mut delays = Delays::default();
+            for due in (0..FAULT).map(time) {
+                let attempted = if is_waiting { time(FAULT + 1) } else { due };
+                let mut setback = Setback::new(due, 1, Fate::Retried);
+                setback.attempted = Some(attempted);
+                delays.attempted(due, attempted);
+                delays.setbacks.push(setback);
+            }
+            let lateness = Lateness::new(&delays, time(0)..time(200), time(210), Stated::default());
+            assert_eq!(lateness.usual(time(FAULT)).shares[&Fate::Retried], expected);
         }
     }
 
