@@ -186,6 +186,8 @@ pub enum Unfinished {
     LoadRose,
     /// Records were already late when the fault began, and did not become much later.
     AlreadyLate,
+    /// Records became late when an autoscaler removed members, which it may have done without the fault too.
+    ScaledIn,
 }
 
 /// One of the headline figures.
@@ -330,6 +332,10 @@ impl Recovery {
             }
             Unfinished::AlreadyLate => {
                 "records were already late when the fault began, so let that backlog drain first".to_owned()
+            }
+            Unfinished::ScaledIn => {
+                "records became late when the autoscaler removed members, so set `minReplicaCount` to the `count`"
+                    .to_owned()
             }
             Unfinished::CutOff => "a limit ended the trial first, so raise that limit".to_owned(),
             Unfinished::Overloaded => "a group cannot keep up with the load even without faults".to_owned(),

@@ -1,5 +1,6 @@
 //! Workers that scale with their lag. `sim/world` tests the scaler's decisions; these test what becomes of them.
 
+use reports::figures::Unfinished;
 use reports::record::Measured;
 use sim::scenario::parse::parse;
 use sim::trial::{Outcome, Wanted, run};
@@ -111,6 +112,56 @@ fn the_autoscaler_reads_nothing_while_a_partition_has_no_leader() {
         members("faults = [{ at = '50s', for = '60s', kill = 'leader of jobs/0' }]"),
         0.0
     );
+}
+
+/// A static member that is removed keeps its partitions until its session expires.
+#[test]
+fn recovery_includes_only_the_scale_ins_that_a_fault_has_caused() {
+    let stall_and_recovery = |count: u32, threshold: u32, window: u32| {
+        let text = format!(
+            r#"duration = "260s"
+            topics = [{{ name = "jobs", partitions = 6 }}, {{ name = "scores" }}]
+            producers = [{{ name = "web", topic = "jobs", rate = 10, keys = {{ distribution = "uniform", count = 100 }} }}]
+            faults = [{{ at = "40s", for = "20s", pause = "client judge/1" }}]
+            measures = [{{ that = "time_lag(judge)", from = "100s" }}]
+            [[workers]]
+            name = "judge"
+            topics = ["jobs"]
+            count = {count}
+            program = "transform"
+            output_topic = "scores"
+            processing = "10ms"
+            consumer = {{ "group.instance.id" = "judge" }}
+            [workers.autoscale]
+            lagThreshold = {threshold}
+            minReplicaCount = 1
+            maxReplicaCount = 2
+            scaleDown = {{ stabilizationWindowSeconds = {window} }}"#
+        );
+        let scenario = parse("test", "test.toml", &text).unwrap().scenario;
+        let wanted = Wanted {
+            figures: true,
+            ..Wanted::default()
+        };
+        let outcome = run(&scenario, 0, wanted);
+        let recovery = &outcome.details.figures.trials()[0].recoveries[0];
+        (values(&outcome)[0] / 1e3, recovery.seconds, recovery.unfinished)
+    };
+    let (stall, seconds, unfinished) = stall_and_recovery(1, 30, 100);
+    assert!(stall > 15.0 && seconds > 130.0, "{stall} s, {seconds} s");
+    assert_eq!(unfinished, None);
+
+    // The second member was there before the fault, and would have been removed without it.
+    let (stall, seconds, unfinished) = stall_and_recovery(2, 1_000, 100);
+    assert!(
+        stall > 30.0 && (19.0..25.0).contains(&seconds),
+        "{stall} s, {seconds} s"
+    );
+    assert_eq!(unfinished, None);
+
+    // It is removed before the fault, and either may be why records wait.
+    let (_, seconds, unfinished) = stall_and_recovery(2, 1_000, 20);
+    assert_eq!((seconds, unfinished), (0.0, Some(Unfinished::ScaledIn)));
 }
 
 #[test]

@@ -18,6 +18,8 @@ pub struct Conditions {
     pub faults: Vec<FaultBand>,
     /// The group and the `start` of each `[[workers]]` entry.
     pub worker_starts: Vec<(String, f64)>,
+    /// The groups that have an autoscaler, each with the topics whose records wait while it stalls.
+    pub(super) autoscaled_groups: SortedMap<String, SortedSet<String>>,
     /// Whether sends are seen only once they reach the wire.
     pub is_from_wire: bool,
     /// Whether a nemesis injects faults until the load ends.
@@ -99,6 +101,10 @@ impl Conditions {
             conditions
                 .worker_starts
                 .push((workers.group.clone(), workers.start.as_secs_f64()));
+            if workers.autoscale.is_some() {
+                let topics = dependent_topics(scenario, &workers.group);
+                conditions.autoscaled_groups.insert(workers.group.clone(), topics);
+            }
             conditions.input_topics.extend(workers.topics.iter().cloned());
             conditions
                 .worker_groups
@@ -180,6 +186,34 @@ impl Conditions {
         let stops: Option<Vec<Duration>> = stops.map(|(_, stop)| *stop).collect();
         stops?.into_iter().max().map(SimTime::after)
     }
+}
+
+/// The topics that a group writes to or holds back, directly or through other groups.
+fn dependent_topics(scenario: &Scenario, group: &str) -> SortedSet<String> {
+    let mut pending = Vec::new();
+    for workers in scenario.workers.iter().filter(|workers| workers.group == group) {
+        pending.extend(workers.outputs());
+    }
+    for producers in &scenario.producers {
+        if producers
+            .backpressure
+            .as_ref()
+            .is_some_and(|brake| brake.group == group)
+        {
+            pending.extend(producers.topics.iter().map(String::as_str));
+        }
+    }
+    let mut topics = SortedSet::new();
+    while let Some(topic) = pending.pop() {
+        if topics.insert(topic.to_owned()) {
+            let readers = scenario
+                .workers
+                .iter()
+                .filter(|workers| workers.subscription().any(|own| own == topic));
+            pending.extend(readers.flat_map(WorkerGroup::outputs));
+        }
+    }
+    topics
 }
 
 /// See [`Conditions::failure_shares`].

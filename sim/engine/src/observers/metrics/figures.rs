@@ -5,6 +5,7 @@
 mod lateness;
 mod overload;
 mod recovery;
+mod rescaling;
 mod start_up;
 mod sticky;
 

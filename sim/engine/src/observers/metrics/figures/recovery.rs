@@ -8,18 +8,21 @@ use reports::figures::{Recovery, Unfinished};
 use reports::record::FaultBand;
 use sim_check::delays::{Delays, Fate};
 
-use super::lateness::{LULL, Lateness, PERIOD, Stated, Usual};
+use super::lateness::{LULL, Lateness, PERIOD, Stated, Usual, caught_up};
+use super::rescaling::Members;
 use super::{Lag, Trial};
 use crate::history::SimTime;
 use crate::observers::metrics::curve::{Curve, Side};
 use crate::observers::metrics::rounded;
-use crate::observers::metrics::steps::from_seconds;
+use crate::observers::metrics::steps::{SECOND, from_seconds};
 use crate::scenario::measures::Quantity;
 
 /// Faults that begin within this time share their effects, which take a while to show.
 const TOGETHER: Duration = Duration::from_secs(5);
 /// Records that become late longer than this after a fault has ended have another cause, unless hardly any came earlier.
 pub(super) const AFTERMATH: Duration = Duration::from_secs(15);
+/// Members learn of a rebalance with their next heartbeat, so a stall can begin this long after a scale-in.
+const HEARTBEAT: Duration = Duration::from_secs(5);
 
 /// The records of one topic, for its producers or for one reader.
 struct Stream<'a> {
@@ -30,6 +33,54 @@ struct Stream<'a> {
     stopped: Option<SimTime>,
     stated: Stated,
     is_overloaded: bool,
+    /// The members of each group with an autoscaler that its records wait for.
+    autoscaled: Vec<Members<'a>>,
+}
+
+impl Stream<'_> {
+    /// When an episode began, even if that was during start-up.
+    fn start_of(&self, episode: &Range<SimTime>) -> SimTime {
+        if episode.start > self.started {
+            return episode.start;
+        }
+        let mut earlier = 0..episode.start.0 / SECOND;
+        let waiting = earlier.find(|index| caught_up(self.delays, *index) > episode.start);
+        waiting.map_or(episode.start, |index| SimTime(index * SECOND))
+    }
+
+    /// Whether an episode began with a scale-in that the fault has not caused, and not with the fault itself.
+    fn began_with_scale_in(&self, episode: &Range<SimTime>, limit: Duration, fault: SimTime) -> bool {
+        let start = self.start_of(episode);
+        // A stall that is under way lengthens the usual wait too, so the limit alone would miss it.
+        let late = start + limit.min(TOGETHER);
+        let is_apart = late < fault || start >= fault + TOGETHER;
+        let period = SimTime::after(start.since(SimTime::after(HEARTBEAT)))..late;
+        let has_shrunk = |members: &Members<'_>| members.has_shrunk(period.clone(), fault);
+        is_apart && self.autoscaled.iter().any(has_shrunk)
+    }
+
+    /// Keeps the episodes that belong to the fault with the reach `own`. An autoscaler answers those with more members,
+    /// and removes them later, so each of these changes extends the reach.
+    fn retain_own(&self, episodes: &mut Vec<Range<SimTime>>, limit: Duration, own: &Reach, later: &[Reach]) {
+        let fault = own.held.start;
+        let is_direct = |episode: &&Range<SimTime>| {
+            belongs_to(episode, limit, own, later) && !self.began_with_scale_in(episode, limit, fault)
+        };
+        let mut changes = Vec::new();
+        if let Some(last) = episodes.iter().rfind(is_direct) {
+            for members in &self.autoscaled {
+                changes.extend(members.changes_caused_by(fault..last.end + AFTERMATH));
+            }
+        }
+        episodes.retain(|episode| {
+            let changed = changes.iter().filter(|time| **time <= episode.end).max();
+            let reach = Reach {
+                held: own.held.clone(),
+                until: changed.map_or(own.until, |time| own.until.max(*time + AFTERMATH)),
+            };
+            belongs_to(episode, limit, &reach, later)
+        });
+    }
 }
 
 /// When a fault held, and until when an episode that begins may be its effect.
@@ -132,6 +183,7 @@ impl Trial<'_> {
                     ..Stated::default()
                 },
                 is_overloaded: false,
+                autoscaled: self.autoscaled(None, topic),
             }));
         }
         streams.extend(self.exact.commit_gaps.iter().map(|delays| Stream {
@@ -140,6 +192,7 @@ impl Trial<'_> {
             stopped: None,
             stated: Stated::default(),
             is_overloaded: false,
+            autoscaled: Vec::new(),
         }));
         for name in readers {
             let lag = self.lag(name);
@@ -165,6 +218,7 @@ impl Trial<'_> {
                         redo_time: conditions.redo_times.get(topic).copied().unwrap_or_default(),
                     },
                     is_overloaded: lag.as_ref().is_some_and(|lag| lag.is_overloaded),
+                    autoscaled: self.autoscaled(Some(name), topic),
                 });
             }
         }
@@ -174,6 +228,15 @@ impl Trial<'_> {
             self.add_stream(stream, &mut recoveries);
         }
         recoveries
+    }
+
+    /// The members of each group with an autoscaler that a topic's records wait for, on their way to `reader` if any.
+    fn autoscaled(&self, reader: Option<&str>, topic: &str) -> Vec<Members<'_>> {
+        let groups = self.series.conditions.autoscaled_groups.iter();
+        groups
+            .filter(|(group, topics)| reader == Some(group.as_str()) || topics.contains(topic))
+            .filter_map(|(group, _)| self.exact.get(Quantity::Members, group).map(Members))
+            .collect()
     }
 
     /// Lengthens each recovery to that of one stream.
@@ -198,7 +261,7 @@ impl Trial<'_> {
             }
             let own_episodes = |usual: &Usual| {
                 let mut episodes = lateness.episodes(began, usual);
-                episodes.retain(|episode| belongs_to(episode, usual.limit, &reaches[index], &reaches[index + 1..]));
+                stream.retain_own(&mut episodes, usual.limit, &reaches[index], &reaches[index + 1..]);
                 episodes
             };
             // A backlog that no fault has caused would have taken time to drain without this one too.
@@ -211,12 +274,17 @@ impl Trial<'_> {
                 continue;
             }
             let mut episodes = own_episodes(&usual);
-            // Records that become late with a surge in the load may have been late without the fault too.
-            let is_doubtful = |episode: &mut Range<SimTime>| {
-                episode.start >= began + TOGETHER && lateness.has_surged(began, episode.start)
-            };
-            while episodes.pop_if(is_doubtful).is_some() {
-                recovery.unfinished = recovery.unfinished.max(Some(Unfinished::LoadRose));
+            // Records that become late with a surge or a scale-in may have been late without the fault too.
+            while let Some(episode) = episodes.last() {
+                let doubt = if episode.start >= began + TOGETHER && lateness.has_surged(began, episode.start) {
+                    Unfinished::LoadRose
+                } else if stream.began_with_scale_in(episode, usual.limit, began) {
+                    Unfinished::ScaledIn
+                } else {
+                    break;
+                };
+                episodes.pop();
+                recovery.unfinished = recovery.unfinished.max(Some(doubt));
                 recovery.is_recovered = false;
             }
             let Some(last) = episodes.pop() else { continue };
