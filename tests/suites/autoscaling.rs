@@ -62,6 +62,16 @@ fn a_group_scales_to_zero_and_returns_after_its_start_up_delay() {
 }
 
 #[test]
+fn a_warm_start_does_not_wait_for_a_group_that_is_scaled_to_zero() {
+    let head = "warm_start = true\ncluster.config.group.initial.rebalance.delay.ms = 30000";
+    let text = text(head, "", "").replace(r#"start = "60s", "#, "");
+    let scenario = parse("test", "test.toml", &text).unwrap().scenario;
+    let outcome = run(&scenario, 0, Wanted::default());
+    assert!(outcome.warnings.is_empty(), "{:?}", outcome.warnings);
+    assert!(outcome.details.account.groups["judge"].processed.records > 100);
+}
+
+#[test]
 fn a_group_that_never_returns_fails() {
     let outcome = trial("", "", "scaleToZeroOnInvalidOffset = true");
     assert!(outcome.findings.violations(Check::L8) > 0);

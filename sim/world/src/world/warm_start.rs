@@ -88,12 +88,13 @@ impl World<'_> {
             let Role::Worker { group, number } = &member.role else {
                 continue;
             };
-            let has_pod = self.nodes[self.roles.len() + member.endpoints.start].membership == Membership::Member;
-            if group.group != name || now < group.start_of(*number) || !has_pod {
+            if group.group != name || now < group.start_of(*number) {
                 continue;
             }
             has_started = true;
-            if group.stop.is_some_and(|stop| stop <= now) {
+            // A group that is scaled to zero returns only for load, so the load cannot wait for it.
+            let has_pod = self.nodes[self.roles.len() + member.endpoints.start].membership == Membership::Member;
+            if !has_pod || group.stop.is_some_and(|stop| stop <= now) {
                 continue;
             }
             let machine = self.station.clients[member.endpoints.start].machine.as_ref();
