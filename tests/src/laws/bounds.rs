@@ -94,17 +94,17 @@ pub(super) fn check(
     checks.held(variant.change, bounds.len());
 
     let mut met: Vec<Value> = bounds.into_iter().cloned().collect();
-    met.retain(|bound| outcome.meets(&variant.shifted(bound)));
+    met.retain(|bound| outcome.passes(&variant.shifted(bound)));
     let mut confirmed = met.clone();
     for seed in (original.seed..).skip(1).take(CONFIRMATIONS as usize) {
         if !confirmed.is_empty() {
             let outcome = run(&confirmed, seed);
-            confirmed.retain(|bound| applies(bound, &outcome) && outcome.meets(&variant.shifted(bound)));
+            confirmed.retain(|bound| applies(bound, &outcome) && outcome.passes(&variant.shifted(bound)));
         }
         if !confirmed.is_empty() {
             let scenario = original.with_measures(confirmed.clone());
             let outcome = trial.run(&Scenario { seed, ..scenario });
-            confirmed.retain(|bound| !outcome.meets(bound));
+            confirmed.retain(|bound| !outcome.passes(bound));
         }
     }
     for bound in met {

@@ -137,6 +137,15 @@ impl Outcome {
         self.result(bound)["met"] == json!(true)
     }
 
+    /// Whether the requirement of a bound is met. A figure within its bound is no pass if nothing put it to the test.
+    pub fn passes(&self, bound: &Value) -> bool {
+        let result = self.result(bound);
+        let name = ["what", "bounds", "window"].map(|key| result[key].as_str().unwrap_or_default());
+        let requirements = self.json["requirements"].as_array().map_or(&[][..], Vec::as_slice);
+        let requirement = requirements.iter().find(|entry| entry["name"] == name.join(" "));
+        requirement.expect("each bound is a requirement")["status"] == "met"
+    }
+
     pub fn figures(&self) -> &Value {
         &self.json["figures"][0]
     }
