@@ -30,6 +30,10 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     } else if fault["drop"]["response"] == true {
         // A send that fails for want of its response is stored all the same, so nothing is given up.
         vec![acks_one(scenario)]
+    } else if fault.get("delete_topic").is_some() && has_transactions(scenario) {
+        // This is an exception. The topic may return with fewer partitions. A batch for another one then holds up its
+        // transaction, and all later records, until the delivery timeout.
+        vec![acks_one(scenario), no_retries(scenario)]
     } else {
         vec![acks_one(scenario), no_retries(scenario), short_timeout(scenario)]
     };
@@ -94,6 +98,11 @@ fn given_up(bound: &Value, outcome: &Outcome) -> u64 {
         "end_to_end_latency" => of_topics(&["failed", "lost"]) + deleted(),
         _ => of_topics(&["failed", "lost"]) + sum(outcome.group(name), &["skipped", "dead_lettered"]),
     }
+}
+
+fn has_transactions(scenario: &Scenario) -> bool {
+    let mut producers = scenario.list("producers").iter();
+    producers.any(|producers| producers.get("transactions").is_some())
 }
 
 fn acks_one(scenario: &Scenario) -> Option<Variant> {

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::bounds::{self, Variant};
-use super::measures::{self, COUNTS, below, metric, with};
+use super::measures::{self, COUNTS, below, metric, subject, with};
 use super::scenario::{Scenario, text, time};
 use super::tally::Checks;
 use super::{Case, Law};
@@ -21,7 +21,10 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     }
     let variants = [longer_fault(&case.scenario), slower_workers(&case.scenario)];
     if let Some(variant) = case.choose(LAW.name, variants) {
-        let missed = bounds::missed(&case.outcome, f64::INFINITY);
+        let mut missed = bounds::missed(&case.outcome, f64::INFINITY);
+        // This is an exception. A slower worker passes its backlog on more evenly, so the next group does lag less: by
+        // 35 records instead of 92 when the first group returns from zero members.
+        missed.retain(|bound| variant.change != SLOWER_WORKERS || !is_lag_behind_workers(&case.scenario, bound));
         bounds::check(case.trial, &case.scenario, &variant, &missed, |_, _| true, checks);
     }
 }
@@ -37,13 +40,26 @@ fn longer_fault(scenario: &Scenario) -> Option<Variant> {
     Variant::new("a longer fault", longer)
 }
 
+const SLOWER_WORKERS: &str = "slower workers";
+
+/// Whether a bound is on the lag of a group that reads what workers write.
+fn is_lag_behind_workers(scenario: &Scenario, bound: &Value) -> bool {
+    let is_of_workers = |topic: &&str| {
+        scenario
+            .list("producers")
+            .iter()
+            .all(|producers| producers["topic"] != *topic)
+    };
+    matches!(metric(bound), "lag" | "time_lag") && scenario.topics_of(subject(bound)).iter().any(is_of_workers)
+}
+
 fn slower_workers(scenario: &Scenario) -> Option<Variant> {
     let slower = scenario.editing("workers", |workers| {
         let processing = workers.get("processing").map_or("0ms", text).trim_end_matches("ms");
         let ms: u64 = processing.parse().expect("processing is in milliseconds");
         workers["processing"] = json!(format!("{}ms", 2 * ms + 20));
     });
-    Variant::new("slower workers", slower)
+    Variant::new(SLOWER_WORKERS, slower)
 }
 
 /// No measure or count meets a bound that is just inside its value, nor one that is far inside. Bounds do not change
