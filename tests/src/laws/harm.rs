@@ -43,8 +43,11 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     // A backlog drains faster once the load has ended, so a recovery that outlasts the load is only a lower bound.
     let load = scenario.duration() as f64 - start;
 
+    // This is an exception. If a group is scaled to zero at 10 s and returns at 45 s, one trial cannot tell what a fault
+    // at 40 s has added. The figure then says that it is a lower bound for that reason, and meets no bound.
+    let is_scaled_in = recoveries.iter().any(|recovery| recovery["unfinished"] == "scaled_in");
     let mut assert_shows = |name: &str, recovery: f64, harm: Harm| {
-        if harm.outage_end > 0.0 {
+        if harm.outage_end > 0.0 && !is_scaled_in {
             checks.assert(
                 "an outage",
                 recovery >= harm.outage_end.min(load) / 2.0,

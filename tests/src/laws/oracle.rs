@@ -6,8 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+
 use super::records::Record;
-use super::scenario::Scenario;
+use super::scenario::{Scenario, seconds};
 
 /// A wait that exceeds those of the calm trial by less is no delay that a user would call an outage.
 const TOLERANCE: f64 = 1.0;
@@ -17,9 +19,6 @@ const CLEAR_OUTAGE: f64 = 5.0;
 
 /// The seconds in which missing records are counted together.
 const WINDOW: f64 = 5.0;
-
-/// Of those that the generator writes, in seconds.
-const LONGEST_TRANSACTION: f64 = 5.0;
 
 /// What a fault did to some records. Times are seconds from its start.
 #[derive(Clone, Copy, Default)]
@@ -67,8 +66,7 @@ impl Oracle<'_> {
 
     /// Of the group's own records, and of the sends to its topics.
     pub fn of_group(&self, group: &str) -> Harm {
-        let is_transactional = self.scenario.reader(group)["commit"] == "transaction";
-        let commit = if is_transactional { LONGEST_TRANSACTION } else { 0.0 } + TOLERANCE;
+        let commit = commit_seconds(self.scenario.reader(group)) + TOLERANCE;
         let own = self.compare(|records| {
             let inputs = records.iter().filter(|record| record.group == group);
             inputs
@@ -79,14 +77,18 @@ impl Oracle<'_> {
         topics.map(|topic| self.of_topic(topic)).fold(own, Harm::max)
     }
 
-    /// Whether a group cannot keep up even without the fault: some of the load's last records wait for over 10 s.
+    /// Whether a group cannot keep up even without the fault: some of the load's last records wait for over 10 s, or
+    /// until retention deletes them.
     pub fn is_overloaded(&self) -> bool {
         let end = self.scenario.duration() as f64;
         let mut last = self
             .calm
             .iter()
             .filter(|record| (end - 20.0..end - TOLERANCE).contains(&record.due));
-        last.any(|record| record.fate == "remaining" || wait(record).is_some_and(|wait| wait > 10.0))
+        last.any(|record| {
+            let has_expired = record.fate == "skipped" && record.cause.split('+').any(|cause| cause == "retention");
+            record.fate == "remaining" || has_expired || wait(record).is_some_and(|wait| wait > 10.0)
+        })
     }
 
     fn of_topic(&self, topic: &str) -> Harm {
@@ -94,8 +96,17 @@ impl Oracle<'_> {
             let mut seen = BTreeSet::new();
             let sends = records.iter().filter(|record| record.topic == topic);
             let sends = sends.filter(|record| record.fate != "upstream" && seen.insert(record.uid));
+            // A reader of uncommitted records processes these, so their fate does not say that they were withdrawn.
+            let sends = sends.filter(|record| record.send != "aborted" || !self.chooses_aborts(&record.producer));
             sends.filter_map(Passage::into_topic).collect()
         })
+    }
+
+    /// Whether a client, such as `shop/1`, is a producer with an `abort_rate`.
+    fn chooses_aborts(&self, client: &str) -> bool {
+        let name = client.split('/').next().unwrap_or_default();
+        let mut producers = self.scenario.list("producers").iter();
+        producers.any(|producers| producers["name"] == name && !producers["transactions"]["abort_rate"].is_null())
     }
 
     fn compare(&self, passages: impl Fn(&[Record]) -> Vec<Passage>) -> Harm {
@@ -109,6 +120,21 @@ impl Oracle<'_> {
         let start = self.scenario.start() as f64;
         let harms = [delayed, missing, unfinished, failed].map(|harm| harm(&faulty, &calm, start));
         harms.into_iter().fold(Harm::default(), Harm::max)
+    }
+}
+
+/// How long a reader's work can wait for its commit. After an abort that it chooses, that takes a second transaction.
+fn commit_seconds(reader: &Value) -> f64 {
+    let transactions = &reader["transactions"];
+    let duration = transactions["duration"].as_str().unwrap_or("100ms");
+    let seconds = match duration.strip_suffix("ms") {
+        Some(millis) => millis.parse::<f64>().expect("a number of milliseconds") / 1e3,
+        None => seconds(&transactions["duration"]) as f64,
+    };
+    if transactions["abort_rate"].is_null() {
+        seconds
+    } else {
+        2.0 * seconds
     }
 }
 
@@ -135,9 +161,9 @@ impl Passage {
         let done = record.acknowledged.zip(record.committed).filter(|_| is_written);
         let done = done.map(|(acknowledged, committed)| acknowledged.max(committed));
         is_offered(record).then_some(Passage {
-            due: record.due,
-            // An output or a retry is due when its input was, and that wait is its group's.
-            served: done.filter(|_| record.input.is_none()),
+            // An output or a retry is due when its input was, and the wait until it is sent is its group's.
+            due: record.input.and(record.sent).unwrap_or(record.due),
+            served: done,
             done,
             has_arrived: is_written,
             has_failed: !is_written,
