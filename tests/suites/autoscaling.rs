@@ -80,6 +80,29 @@ fn a_group_that_never_returns_fails() {
 }
 
 #[test]
+fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
+    let violations = |fault: &str, later: &str, seed| {
+        let head = format!("faults = [{{ at = '58s', for = '2s', {fault} = 'leader of jobs/0' }}]");
+        let text = text(&head, "", "")
+            .replace("partitions = 4", "partitions = 1, replication_factor = 1")
+            .replace(r#"rate = 2, start = "60s", stop = "90s""#, r#"rate = 10, stop = "45s""#)
+            .replace("producers = [", &format!("producers = [{later}"));
+        let outcome = run(
+            &parse("test", "test.toml", &text).unwrap().scenario,
+            seed,
+            Wanted::default(),
+        );
+        outcome.findings.violations(Check::L8)
+    };
+    let later = "{ name = 'late', topic = 'jobs', rate = 2, start = '80s', stop = '90s' }, ";
+    assert!(violations("wipe", later, 0) > 0);
+    // A power loss can leave the start of the log, which the group has already processed.
+    for seed in 0..6 {
+        assert_eq!(violations("power_loss", "", seed), 0);
+    }
+}
+
+#[test]
 fn only_a_lag_within_the_activation_threshold_may_stay() {
     let outcome = trial("", "", "activationLagThreshold = 1000");
     outcome.assert_pass();

@@ -16,10 +16,7 @@ const WAY_OUT: &str = "set the autoscaler's `offsetResetPolicy` to `earliest` wi
 /// Where a group at zero stands in a partition, if records wait for it there. Nobody has to return for a probe.
 pub(crate) fn backlog(model: &Model, group: &Group, partition: &Partition) -> Option<String> {
     let ledger = &partition.ledger;
-    let start = group
-        .position(partition.id)
-        .unwrap_or(Offset::ZERO)
-        .max(partition.deleted_below);
+    let start = first_unread(group, partition).max(partition.deleted_below);
     let is_waiting = |offset: &Offset| {
         ledger
             .at(*offset)
@@ -44,16 +41,32 @@ pub(super) fn unreached_activation(model: &Model, id: &GroupId) -> Option<u64> {
 
 /// A group's lag in a partition, without the probes and the markers that follow them.
 fn lag(group: &Group, partition: &Partition) -> i64 {
-    let (position, end) = (
-        group.position(partition.id).unwrap_or(Offset::ZERO),
-        partition.ledger.end(),
-    );
+    let (position, end) = (first_unread(group, partition), partition.ledger.end());
     let since_probe = partition
         .ledger
         .records
         .between(position, end)
         .skip_while(|record| !record.is_probe);
     end.0 - position.0 - since_probe.filter(|record| record.is_probe || !record.visible).count() as i64
+}
+
+/// The first offset that a group's commit does not cover.
+///
+/// After a truncation or a recreation of the topic, the commit can be beyond the end of the log. The autoscaler then
+/// sees no lag, but the group has not read the records that have arrived since.
+fn first_unread(group: &Group, partition: &Partition) -> Offset {
+    let ledger = &partition.ledger;
+    let position = group.position(partition.id).unwrap_or(Offset::ZERO);
+    if position <= ledger.end() {
+        return position;
+    }
+    let committed_at = group.offsets.passed_since(partition.id, ledger.end());
+    let is_later = |offset: &Offset| {
+        let arrival = ledger.commits.get(ledger.count_below(*offset));
+        arrival.is_some_and(|arrival| Some(arrival.at) > committed_at)
+    };
+    let mut offsets = (partition.deleted_below.0..ledger.end().0).map(Offset);
+    offsets.find(is_later).unwrap_or(ledger.end())
 }
 
 /// The partitions that these workers read.
