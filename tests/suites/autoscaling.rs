@@ -81,7 +81,7 @@ fn a_group_that_never_returns_fails() {
 
 #[test]
 fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
-    let violations = |fault: &str, later: &str, seed| {
+    let stalls = |fault: &str, later: &str, seed| {
         let head = format!("faults = [{{ at = '58s', for = '2s', {fault} = 'leader of jobs/0' }}]");
         let text = text(&head, "", "")
             .replace("partitions = 4", "partitions = 1, replication_factor = 1")
@@ -92,13 +92,14 @@ fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
             seed,
             Wanted::default(),
         );
-        outcome.findings.violations(Check::L8)
+        outcome.assert_pass();
+        outcome.findings.allowed(Check::L8)
     };
     let later = "{ name = 'late', topic = 'jobs', rate = 2, start = '80s', stop = '90s' }, ";
-    assert!(violations("wipe", later, 0) > 0);
+    assert!(stalls("wipe", later, 0) > 0);
     // A power loss can leave the start of the log, which the group has already processed.
     for seed in 0..6 {
-        assert_eq!(violations("power_loss", "", seed), 0);
+        assert_eq!(stalls("power_loss", "", seed), 0);
     }
 }
 

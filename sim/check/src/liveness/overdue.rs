@@ -262,9 +262,8 @@ impl Settling<'_> {
         let On::Group(id, partition) = &wait.on else {
             return None;
         };
-        if let Some(threshold) = scaling::unreached_activation(self.model, id) {
-            let setting = format_args!("activationLagThreshold={threshold}");
-            return Some(Ruling::allowed(Clause::BelowActivation, setting));
+        if let Some(cause) = scaling::unreached_activation(self.model, id) {
+            return Some(Ruling::allowed(Clause::BelowActivation, cause));
         }
         if let Some(group) = self.model.groups.named(&id.0)
             && group.is_left_to_classic_members(self.model, self.nodes)

@@ -31,17 +31,27 @@ pub(crate) fn backlog(model: &Model, group: &Group, partition: &Partition) -> Op
     ))
 }
 
-/// The `activationLagThreshold` of a group at zero, if all of its lag is within that.
-pub(super) fn unreached_activation(model: &Model, id: &GroupId) -> Option<u64> {
+/// Why the lag of a group at zero does not exceed its `activationLagThreshold`, if it does not.
+pub(super) fn unreached_activation(model: &Model, id: &GroupId) -> Option<String> {
     let (group, workers) = (model.groups.named(&id.0)?, model.groups.workers.at_zero(id)?);
     let threshold = workers.autoscale.as_ref()?.activation_lag_threshold;
     let lags = partitions(model, workers).map(|partition| lag(group, partition));
-    (lags.sum::<i64>() <= threshold as i64).then_some(threshold)
+    if lags.sum::<i64>() > threshold as i64 {
+        return None;
+    }
+    let is_ahead = |partition: &&Partition| group.position(partition.id) > Some(partition.ledger.end());
+    Some(match partitions(model, workers).find(is_ahead) {
+        Some(partition) => format!("minReplicaCount=0, and a commit beyond the end of {}", partition.label),
+        None => format!("activationLagThreshold={threshold}"),
+    })
 }
 
 /// A group's lag in a partition, without the probes and the markers that follow them.
 fn lag(group: &Group, partition: &Partition) -> i64 {
-    let (position, end) = (first_unread(group, partition), partition.ledger.end());
+    let (position, end) = (
+        group.position(partition.id).unwrap_or(Offset::ZERO),
+        partition.ledger.end(),
+    );
     let since_probe = partition
         .ledger
         .records
