@@ -33,6 +33,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_backlog_before_a_fault_is_not_blamed_on_it,
     an_abort_that_a_worker_chooses_is_no_outage,
     recovery_sees_backpressure_from_another_group,
+    retries_that_retention_always_deletes_are_no_outage,
 ];
 
 const SHOP: &str = r#"
@@ -511,4 +512,31 @@ fn time_lag_is_not_met_by_deleting_the_inputs_of_an_abort(place: &Place) {
     let delete = "{ at = '22s', delete_records = { topic = 'orders' } }";
     run(place, &format!("{scenario}{}", more.replace("DELETE", "")), "", 0);
     run(place, &format!("{scenario}{}", more.replace("DELETE", delete)), "", 2);
+}
+
+fn retries_that_retention_always_deletes_are_no_outage(place: &Place) {
+    let scenario = r#"
+        duration = "100s"
+        warm_start = true
+        cluster.config = { "log.retention.check.interval.ms" = 1000, "log.retention.ms" = 2000, "log.roll.ms" = 1000 }
+        topics = [{ name = "orders", partitions = 6 }, { name = "retries" }, { name = "dead" }]
+        producers = [{ name = "shop", topic = "orders", rate = 5, keys = { distribution = "uniform", count = 100 } }]
+        faults = [{ at = "40s", for = "30s", FAULT }]
+        [[workers]]
+        name = "billing"
+        topics = ["orders"]
+        count = 6
+        program = "retry-topic"
+        retry_topic = "retries"
+        dead_letter_topic = "dead"
+        attempts = 20
+        backoff = "30s"
+        failure = 0.9
+        consumer = { "auto.offset.reset" = "latest" }"#;
+    let with = |fault| {
+        let line = run(place, &scenario.replace("FAULT", fault), "", 0);
+        number(&line["figures"][0]["recoveries"][0]["seconds"])
+    };
+    assert!(with("stop = 'a follower of retries/0'") < 1.0);
+    assert!(with("kill = 'client billing/1'") > 30.0);
 }

@@ -160,11 +160,12 @@ impl Timing {
         end: SimTime,
     ) {
         if fate != Fate::Withdrawn {
-            // If an attempt was undone, a record that was then deleted still waited to be read.
+            // If an attempt was undone, a record that was then deleted still waited to be read. A deleted retry does not
+            // make its original unread.
             let is_deletion = |cause| matches!(cause, Cause::Retention | Cause::DeleteRecords | Cause::TopicDeleted);
-            let was_deleted = causes.clone().any(is_deletion);
+            let was_unread = causes.clone().any(is_deletion) && !self.retried.contains_key(&send.uid);
             let setback = Setback {
-                attempted: (self.attempted.contains(send.uid) && !was_deleted).then_some(end),
+                attempted: (self.attempted.contains(send.uid) && !was_unread).then_some(end),
                 ..Setback::new(due, 1, fate)
             };
             self.of(model, send.topic).setbacks.push(setback);
