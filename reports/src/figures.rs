@@ -188,6 +188,8 @@ pub enum Unfinished {
     AlreadyLate,
     /// Records became late when an autoscaler removed members, which it may have done without the fault too.
     ScaledIn,
+    /// Records were late for a long time well after the fault had ended, and nothing else explains that.
+    LateAfterwards,
 }
 
 /// One of the headline figures.
@@ -336,6 +338,9 @@ impl Recovery {
             Unfinished::ScaledIn => {
                 "records became late when the autoscaler removed members, so set `minReplicaCount` to the `count`"
                     .to_owned()
+            }
+            Unfinished::LateAfterwards => {
+                "records became late long after the fault had ended, so check whether they do without it".to_owned()
             }
             Unfinished::CutOff => "a limit ended the trial first, so raise that limit".to_owned(),
             Unfinished::Overloaded => "a group cannot keep up with the load even without faults".to_owned(),

@@ -33,6 +33,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_backlog_before_a_fault_is_not_blamed_on_it,
     an_abort_that_a_worker_chooses_is_no_outage,
     recovery_sees_backpressure_from_another_group,
+    an_outage_long_after_a_fault_meets_no_bound,
     retries_that_retention_always_deletes_are_no_outage,
 ];
 
@@ -512,6 +513,30 @@ fn time_lag_is_not_met_by_deleting_the_inputs_of_an_abort(place: &Place) {
     let delete = "{ at = '22s', delete_records = { topic = 'orders' } }";
     run(place, &format!("{scenario}{}", more.replace("DELETE", "")), "", 0);
     run(place, &format!("{scenario}{}", more.replace("DELETE", delete)), "", 2);
+}
+
+/// The topic comes back with one partition. The owners of the others wait a minute for their commits, and the rebalance
+/// that follows takes another. The group's leader decides whether that begins at once, so every seed must miss the bound.
+fn an_outage_long_after_a_fault_meets_no_bound(place: &Place) {
+    let scenario = r#"
+        duration = "150s"
+        warm_start = true
+        topics = [{ name = "orders", partitions = 6 }]
+        producers = [{ name = "shop", topic = "orders", rate = 1 }]
+        workers = [{ name = "billing", topics = ["orders"], count = 6, consumer = { "partition.assignment.strategy" = "roundrobin" } }]
+        faults = [{ at = "20s", for = "5s", delete_topic = "orders" }]
+        measures = [{ that = "recovery(billing)", below = "20s" }]"#;
+    place.write("shop.toml", scenario);
+    let command = "run shop.toml --seeds 0..6 --no-keep --strict";
+    place
+        .real(command)
+        .ended(1)
+        .prints("met in 0 of 6")
+        .prints("records became late long after the fault had ended");
+    place
+        .real(&format!("{command} --set cluster.config.num.partitions=6"))
+        .ended(0)
+        .prints("met in 6 of 6");
 }
 
 fn retries_that_retention_always_deletes_are_no_outage(place: &Place) {

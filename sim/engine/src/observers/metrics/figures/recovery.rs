@@ -19,7 +19,7 @@ use crate::scenario::measures::Quantity;
 
 /// Faults that begin within this time share their effects, which take a while to show.
 const TOGETHER: Duration = Duration::from_secs(5);
-/// Records that become late longer than this after a fault has ended have another cause, unless hardly any came earlier.
+/// Records that become late longer than this after a fault has ended do not count for it, unless hardly any came earlier.
 pub(super) const AFTERMATH: Duration = Duration::from_secs(15);
 /// Members learn of a rebalance with their next heartbeat, so a stall can begin this long after a scale-in.
 const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -57,6 +57,17 @@ impl Stream<'_> {
         let period = SimTime::after(start.since(SimTime::after(HEARTBEAT)))..late;
         let has_shrunk = |members: &Members<'_>| members.has_shrunk(period.clone(), fault);
         is_apart && self.autoscaled.iter().any(has_shrunk)
+    }
+
+    /// Whether an episode is long, and began beyond the reach of every fault without a known cause. A client that a fault
+    /// has left in a request can hold up its group a minute later, when that request times out.
+    fn is_unexplained(&self, episode: &Range<SimTime>, limit: Duration, fault: SimTime, reaches: &[Reach]) -> bool {
+        let is_in_reach = |reach: &Reach| reach.held.start < episode.start + limit && episode.start <= reach.until;
+        episode.start > fault
+            && episode.end.since(episode.start) > limit + AFTERMATH
+            && !self.is_overloaded
+            && !reaches.iter().any(is_in_reach)
+            && !self.began_with_scale_in(episode, limit, fault)
     }
 
     /// Keeps the episodes that belong to the fault with the reach `own`. An autoscaler answers those with more members,
@@ -274,6 +285,15 @@ impl Trial<'_> {
                 continue;
             }
             let mut episodes = own_episodes(&usual);
+            let may_be_own = |episode: &Range<SimTime>| {
+                !episodes.contains(episode)
+                    && stream.is_unexplained(episode, usual.limit, began, &reaches)
+                    && !lateness.has_surged(began, episode.start)
+            };
+            if lateness.episodes(began, &usual).iter().any(may_be_own) {
+                recovery.unfinished = recovery.unfinished.max(Some(Unfinished::LateAfterwards));
+                recovery.is_recovered = false;
+            }
             // Records that become late with a surge or a scale-in may have been late without the fault too.
             while let Some(episode) = episodes.last() {
                 let doubt = if episode.start >= began + TOGETHER && lateness.has_surged(began, episode.start) {
