@@ -14,6 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     on_time_needs_a_time_and_a_bound_in_per_cent,
     a_bound_is_not_met_by_the_survivors_alone,
     a_bound_is_not_met_while_its_breach_is_open,
+    a_backlog_in_another_group_hides_no_open_breach,
     throughput_leaves_out_aborted_records,
     throughput_of_an_unread_topic_leaves_out_duplicates,
     time_lag_is_not_met_by_deleting_the_inputs_of_an_abort,
@@ -212,6 +213,24 @@ fn a_bound_is_not_met_while_its_breach_is_open(place: &Place) {
                 exit,
             );
         }
+    }
+}
+
+fn a_backlog_in_another_group_hides_no_open_breach(place: &Place) {
+    let scenario = r#"
+        duration = "60s"
+        warm_start = true
+        topics = [{ name = "orders" }, { name = "invoices" }]
+        producers = [
+          { name = "shop", topic = "orders", rate = 10 },
+          { name = "till", topic = "invoices", rate = 10, schedule = [{ at = "32s", rate = 200, for = "1s" }] },
+        ]
+        workers = [{ name = "billing", topics = ["orders"] }, { name = "audit", topics = ["invoices"], processing = "50ms" }]
+        faults = [{ at = "40s", for = "LENGTH", pause = "client billing/1" }]
+        measures = [{ that = "processed_latency().max", below = "30s" }]"#;
+    for (length, exit) in [("20s", 2), ("10s", 0)] {
+        let line = run(place, &scenario.replace("LENGTH", length), "", exit);
+        assert_eq!(line["figures"][0]["recoveries"][0]["unfinished"], "already_late");
     }
 }
 

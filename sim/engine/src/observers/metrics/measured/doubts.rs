@@ -98,13 +98,17 @@ impl Series {
         }
         let own = measure.of.as_deref().and_then(|name| self.recoveries_of(name));
         let recoveries = own.unwrap_or_else(|| self.all_recoveries());
-        let is_cut_short = |recovery: &&Recovery| {
-            matches!(
-                recovery.unfinished,
-                Some(Unfinished::LoadEnded | Unfinished::FaultLasted)
-            )
+        let advice_if_cut_short = |recovery: &Recovery| match recovery.unfinished? {
+            Unfinished::LoadEnded | Unfinished::FaultLasted => recovery.advice(),
+            // A recovery names only one reason, and these take the place of those above.
+            Unfinished::LoadRose | Unfinished::AlreadyLate | Unfinished::ScaledIn | Unfinished::LateAfterwards
+                if recovery.at + recovery.seconds >= self.healed_at? =>
+            {
+                Recovery::new(&recovery.fault, recovery.at, recovery.seconds, false).advice()
+            }
+            _ => None,
         };
-        let advice = recoveries.iter().find(is_cut_short)?.advice()?;
+        let advice = recoveries.iter().find_map(advice_if_cut_short)?;
         Some(format!("records were still late, and {advice}"))
     }
 
