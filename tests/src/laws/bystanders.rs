@@ -39,14 +39,13 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         lingering.map(|lingering| ("a longer linger", [calm.clone(), lingering])),
     ];
     let (change, pair) = case.choose(BASELINES.name, changes).expect("one always applies");
-    let is_worse = |[before, after]: &[Scenario; 2]| {
+    let verdict = |[before, after]: &[Scenario; 2]| {
         let folder = Folder::new(case.trial);
         folder.run(before, 3, "before", "");
         folder.run(after, 3, "after", "--baseline before");
-        let summary = folder.json("after/summary.json");
-        summary["scenarios"][0]["row"]["baseline"]["worse"][0].is_string()
+        folder.json("after/summary.json")["scenarios"][0]["row"]["baseline"].take()
     };
-    if !is_worse(&pair) {
+    if !verdict(&pair)["worse"][0].is_string() {
         return;
     }
     let beside = pair.map(|scenario| {
@@ -56,7 +55,10 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         busy_group(&scenario).expect("it always applies").scenario
     });
     checks.held(change, 1);
-    if !is_worse(&beside) {
+    let verdict = verdict(&beside);
+    // Two lower bounds cannot be told apart, so the baseline is then not checked.
+    let is_unknown = verdict["is_partial"] == true && verdict["notes"].to_string().contains("did not recover");
+    if !verdict["worse"][0].is_string() && !is_unknown {
         checks.broke(change, "the second file is no worse than the first".to_owned(), &beside);
     }
 }

@@ -15,6 +15,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_renamed_topic_keeps_its_known_loss,
     a_baseline_of_0_10_fails_nothing_that_it_lacks,
     what_a_baseline_cannot_judge_is_stated,
+    two_lower_bounds_of_recovery_do_not_meet_a_baseline,
     a_comparison_that_judged_nothing_is_inconclusive,
     a_damaged_baseline_is_refused_before_any_trial,
     bands_of_merged_shards_equal_those_of_one_run,
@@ -98,6 +99,25 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
         .real("report same --baseline main")
         .ended(1)
         .prints("not recovered 0 % 100 %");
+}
+
+fn two_lower_bounds_of_recovery_do_not_meet_a_baseline(place: &Place) {
+    let scenario = r#"
+        duration = "30s"
+        topics = [{ name = "orders" }]
+        producers = [{ name = "shop", topic = "orders", rate = 10 }]
+        workers = [{ name = "billing", topics = ["orders"] }]
+        faults = [{ at = "20s", for = "LENGTH", pause = "client billing/1" }]"#;
+    let edit = "--set producers.shop.config.linger.ms=4";
+    for (length, edit, exit) in [("10s", edit, 2), ("10s", "--quiet", 0), ("5s", edit, 0)] {
+        place.write("a.toml", &scenario.replace("LENGTH", length));
+        place.real("run a.toml --seeds 0..5 --out main").ended(0);
+        place
+            .real(&format!(
+                "run a.toml --seeds 0..5 --out new --baseline main --strict {edit}"
+            ))
+            .ended(exit);
+    }
 }
 
 fn latencies_and_measures_are_compared_with_the_baseline(place: &Place) {

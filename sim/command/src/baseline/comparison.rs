@@ -137,6 +137,11 @@ impl Comparison {
                     scenario,
                     "some seeds did not recover, so the recovery time is a lower bound",
                 );
+                // A lower bound can hide any increase, unless the whole trial is the same as before.
+                let mut seeds = figure.samples.after.iter();
+                if seeds.any(|(seed, not_recovered)| *not_recovered > 0.0 && edit.may_have_changed(*seed)) {
+                    self.partial.insert(scenario.to_owned());
+                }
             }
             let (difference, mut verdict) = figure.samples.judge(edit, is_new, confidence);
             // However few the seeds, a harm that is gone is no worse.

@@ -119,6 +119,10 @@ impl Edit {
             identical: &paired - &changed,
         }
     }
+
+    pub fn may_have_changed(&self, seed: u64) -> bool {
+        !self.is_absent && !self.identical.contains(&seed)
+    }
 }
 
 impl Samples {
