@@ -35,6 +35,10 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let oracle = Oracle { scenario, faulty, calm };
     // The oracle cannot tell several faults apart, so their recoveries count from the start of the first.
     let start = scenario.start() as f64;
+    // A fault without effect has no recovery, but still ends the wait of `warm_start`, so the loads can then differ.
+    if recoveries.is_empty() && calm.iter().all(|record| record.due > start) {
+        return;
+    }
     let ends = recoveries.iter().filter_map(|recovery| {
         let seconds = recovery["seconds"].as_f64().filter(|seconds| *seconds > 0.0)?;
         Some(recovery["at"].as_f64()? + seconds - start)
@@ -44,10 +48,13 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
     let load = scenario.duration() as f64 - start;
 
     // This is an exception. If a group is scaled to zero at 10 s and returns at 45 s, one trial cannot tell what a fault
-    // at 40 s has added. The figure then says that it is a lower bound for that reason, and meets no bound.
-    let is_scaled_in = recoveries.iter().any(|recovery| recovery["unfinished"] == "scaled_in");
-    let mut assert_shows = |name: &str, recovery: f64, harm: Harm| {
-        if harm.outage_end > 0.0 && !is_scaled_in {
+    // at 40 s has added. Nor can it tell whether that fault has caused an outage at 100 s. The figures of that group and
+    // of the trial then say that they are lower bounds for such a reason, and meet no bound.
+    let has_doubt = recoveries
+        .iter()
+        .any(|recovery| matches!(recovery["unfinished"].as_str(), Some("scaled_in" | "late_afterwards")));
+    let mut assert_shows = |name: &str, recovery: f64, harm: Harm, is_in_doubt: bool| {
+        if harm.outage_end > 0.0 && !is_in_doubt {
             checks.assert(
                 "an outage",
                 recovery >= harm.outage_end.min(load) / 2.0,
@@ -62,10 +69,11 @@ fn check(case: &Case<'_>, checks: &mut Checks) {
         }
     };
     let harm = oracle.of_trial();
-    assert_shows("the trial", recovery, harm);
+    assert_shows("the trial", recovery, harm, has_doubt);
     if recoveries.len() == 1 && scenario.list("faults").len() == 1 {
         for group in scenario.readers() {
-            assert_shows(group, of_group(group), oracle.of_group(group));
+            let is_in_doubt = has_doubt && outcome.figures()["groups"][group]["is_recovered"] == false;
+            assert_shows(group, of_group(group), oracle.of_group(group), is_in_doubt);
         }
     }
     // This is an exception. A group that cannot keep up never returns to a usual delay, with or without a fault. Two
