@@ -43,7 +43,7 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         let folder = Folder::new(case.trial);
         folder.run(before, 3, "before", "");
         folder.run(after, 3, "after", "--baseline before");
-        folder.json("after/summary.json")["scenarios"][0]["row"]["baseline"].take()
+        folder.json("after/summary.json")["scenarios"][0]["row"]["baseline"].clone()
     };
     if !verdict(&pair)["worse"][0].is_string() {
         return;
