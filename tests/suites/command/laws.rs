@@ -34,6 +34,11 @@ fn the_laws_hold_for_a_few_scenarios(place: &Place) {
 fn the_laws_hold_for_many_scenarios(place: &Place) {
     let tally = assert_laws_hold(place, MANY);
     let doubts = tally.doubts().join("\n");
+    // The manual quotes these figures.
+    println!(
+        "{tally}\n{} scenarios have an unconfirmed break",
+        tally.unconfirmed_scenarios()
+    );
     assert_eq!(tally.idle_parts(), [""; 0], "{tally}");
     assert!(tally.agreement() >= 0.95, "{doubts}\n{tally}");
     // Chance gives about three in a hundred. Many more would be a defect that shows only in some seeds.
