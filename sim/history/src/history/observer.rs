@@ -53,9 +53,11 @@ impl Traffic<'_> {
             Traffic::Received(_) | Traffic::Abandoned => true,
             Traffic::Asked(_, request) => matches!(request, Request::Produce(_) | Request::Fetch(_)),
             Traffic::Returned(_, response) => matches!(response, Response::Produce(_) | Response::Fetch(_)),
-            Traffic::Answered(_, Response::Produce(body)) => body.partitions.iter().all(|of| of.error.is_ok()),
+            Traffic::Answered(_, Response::Produce(body)) => {
+                body.partitions.iter().all(|partition| partition.error.is_ok())
+            }
             Traffic::Answered(_, Response::Fetch(body)) => {
-                body.error.is_ok() && body.partitions.iter().all(|of| of.error.is_ok())
+                body.error.is_ok() && body.partitions.iter().all(|partition| partition.error.is_ok())
             }
             Traffic::Answered(..) | Traffic::Opened | Traffic::Closed | Traffic::Lost | Traffic::HungUp => false,
         }
