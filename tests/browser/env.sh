@@ -10,11 +10,8 @@ work=$root/target/browser
 install_chromium() {
     CHROMIUM=${CHROMIUM:-$(type -P chromium chromium-browser google-chrome | head -1)} || true
     [[ $CHROMIUM ]] && return
-    if ((EUID != 0)) || ! command -v apt-get >/dev/null; then
-        echo "chromium is missing: install it, or set CHROMIUM" >&2 && exit 64
-    fi
-    apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends chromium fonts-dejavu-core >/dev/null
+    echo "chromium is missing, and CHROMIUM names no other browser" >&2
+    from_apt --no-install-recommends chromium fonts-dejavu-core
     CHROMIUM=$(type -P chromium)
 }
 

@@ -27,6 +27,15 @@ from_conda() {
     step "$conda" create --quiet --yes --prefix "$installed/$1" --override-channels --channel conda-forge "$1=$2"
 }
 
+# from_apt ARGUMENT...: installs Debian's packages on the machine, which only root can do.
+from_apt() {
+    if ((EUID != 0)) || ! command -v apt-get >/dev/null; then
+        echo "a tool is missing: run \`apt install $*\`, or install the same in another way" >&2 && exit 64
+    fi
+    apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive apt-get install -qq "$@" >/dev/null
+}
+
 # require COMMAND PACKAGE VERSION: installs a missing command.
 require() { command -v "$1" >/dev/null || from_conda "$2" "$3"; }
 
