@@ -1,8 +1,8 @@
 //! The functions of the C library that are guarded.
 //!
 //! Each has the name and the parameters of the original, asks whether its thread is guarded, and else calls the next
-//! symbol of its name, the original. Variadic functions are declared with all parameters that they ever take: on the
-//! ABIs of Linux they are passed alike, and the original looks only at those that its other arguments call for.
+//! symbol of its name, the original. The variadic `syscall` is declared with all parameters that it ever takes: on the
+//! ABIs of Linux they are passed alike, and the original looks only at those that the call's number calls for.
 
 #![allow(
     unsafe_code,
@@ -39,8 +39,7 @@ macro_rules! replace {
         #[inline(never)]
         unsafe extern "C" fn $name($($argument: $type),*) -> $result {
             if IS_ON.get() && $refused {
-                // SAFETY: the location of a thread's errno is always valid.
-                unsafe { *libc::__errno_location() = libc::EPERM };
+                deny_permission();
                 return $failed;
             }
             static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
@@ -78,10 +77,6 @@ replace! {
         refused: refuse("start a thread".to_owned(), THREADS), libc::EPERM
     }
 
-    fn open(file: *const c_char, flags: c_int, mode: c_uint) -> c_int { refused: refuse_open(file, flags), -1 }
-    fn open64(file: *const c_char, flags: c_int, mode: c_uint) -> c_int { refused: refuse_open(file, flags), -1 }
-    fn openat(folder: c_int, file: *const c_char, flags: c_int, mode: c_uint) -> c_int { refused: refuse_open(file, flags), -1 }
-    fn openat64(folder: c_int, file: *const c_char, flags: c_int, mode: c_uint) -> c_int { refused: refuse_open(file, flags), -1 }
     fn creat(file: *const c_char, mode: c_uint) -> c_int { refused: refuse_change("write the file", file), -1 }
     fn opendir(folder: *const c_char) -> *mut c_void { refused: refuse_read("folder", folder), null_mut() }
     fn unlink(file: *const c_char) -> c_int { refused: refuse_change("remove the file", file), -1 }
@@ -89,6 +84,32 @@ replace! {
     fn mkdir(folder: *const c_char, mode: c_uint) -> c_int { refused: refuse_change("make the folder", folder), -1 }
     fn rmdir(folder: *const c_char) -> c_int { refused: refuse_change("remove the folder", folder), -1 }
 }
+
+/// Declares replacements of `open` and its relatives, whose last parameter is variadic.
+macro_rules! replace_open {
+    ($($name:ident($($folder:ident: $type:ty)?)),+) => {$(
+        #[unsafe(no_mangle)]
+        #[inline(never)]
+        unsafe extern "C" fn $name($($folder: $type,)? file: *const c_char, flags: c_int, mut rest: ...) -> c_int {
+            if IS_ON.get() && refuse_open(file, flags) {
+                deny_permission();
+                return -1;
+            }
+            let creates_file = flags & libc::O_CREAT != 0 || flags & libc::O_TMPFILE == libc::O_TMPFILE;
+            // SAFETY: with these flags, the caller must pass a mode.
+            let mode: c_uint = if creates_file { unsafe { rest.next_arg() } } else { 0 };
+            static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
+            let next = next(&NEXT, concat!(stringify!($name), "\0"));
+            // SAFETY: it is the function of this name, whose parameters these are.
+            let next: unsafe extern "C" fn($($type,)? *const c_char, c_int, ...) -> c_int =
+                unsafe { core::mem::transmute(next) };
+            // SAFETY: the caller keeps the original's contract.
+            unsafe { next($($folder,)? file, flags, mode) }
+        }
+    )+};
+}
+
+replace_open!(open(), open64(), openat(folder: c_int), openat64(folder: c_int));
 
 /// Entropy asked for by number, as getrandom 0.2 does it, is what it is by name: madsim replaces that.
 #[unsafe(no_mangle)]
@@ -122,6 +143,11 @@ fn next(known: &AtomicPtr<c_void>, name: &'static str) -> *mut c_void {
         known.store(next, Ordering::Relaxed);
     }
     next
+}
+
+fn deny_permission() {
+    // SAFETY: the location of a thread's errno is always valid.
+    unsafe { *libc::__errno_location() = libc::EPERM };
 }
 
 fn refuse_process() -> bool {
