@@ -304,7 +304,7 @@ fn a_quirk_is_found_and_the_lost_records_are_named() {
                 linger_ms: 10,
                 ..ProducerConfig::default()
             });
-            for number in 1.. {
+            for number in 1..=u32::MAX {
                 let record = ProducerRecord::to("orders")
                     .key("ada")
                     .payload(format!("order {number}"));

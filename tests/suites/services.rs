@@ -134,11 +134,7 @@ async fn retry(env: Env, from: &str, to: &str) {
     let mut waiting = VecDeque::new();
     loop {
         waiting.extend(consumer.poll(Duration::from_millis(200)).await.unwrap());
-        if waiting
-            .front()
-            .is_some_and(|record| env.timestamp().0 >= record.timestamp().0 + 12_000)
-        {
-            let record = waiting.pop_front().unwrap();
+        if let Some(record) = waiting.pop_front_if(|record| env.timestamp().0 >= record.timestamp().0 + 12_000) {
             producer.send(copy(&record, to)).await.unwrap();
             consumer
                 .commit_offsets(&[(record.partition.clone(), record.offset().next())])

@@ -4,8 +4,10 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::convert::Infallible;
 
 use bytes::Bytes;
+use postcard::SerializerError;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{ByteRates, GroupConfig, OptionalConfigs, Properties, QuotaEntity, TopicConfig, TopicSettings};
@@ -157,19 +159,19 @@ impl MetadataRecord {
     pub fn encode(&self) -> Bytes {
         let bytes = match self {
             MetadataRecord::Partition { reassignment, .. } if reassignment.is_in_progress() => {
-                postcard::to_allocvec(&(self, reassignment))
+                postcard::to_vec(&(self, reassignment))
             }
             MetadataRecord::Topic { config, .. } => self.encode_with(config),
             MetadataRecord::TopicSettings { settings, .. } => self.encode_with(&settings.config),
-            _ => postcard::to_allocvec(self),
+            _ => postcard::to_vec(self),
         };
         bytes.expect("a record is always serialisable into memory").into()
     }
 
-    fn encode_with(&self, config: &TopicConfig) -> postcard::Result<Vec<u8>> {
+    fn encode_with(&self, config: &TopicConfig) -> Result<Vec<u8>, SerializerError<Infallible, Infallible>> {
         match OptionalConfigs::if_set(config) {
-            Some(optional) => postcard::to_allocvec(&(self, optional)),
-            None => postcard::to_allocvec(self),
+            Some(optional) => postcard::to_vec(&(self, optional)),
+            None => postcard::to_vec(self),
         }
     }
 

@@ -5,7 +5,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 use core::time::Duration;
@@ -330,13 +329,12 @@ impl GroupRecord {
     /// The same for the log's writer, which only copies the bytes.
     pub(super) fn serialized(&self) -> Serialized {
         const FITS: &str = "a record is always serialisable into memory";
-        let bytes = postcard::to_extend(self, Vec::with_capacity(self.group().0.len() + 64)).expect(FITS);
+        let mut bytes = Vec::with_capacity(self.group().0.len() + 64);
+        postcard::to_extend(self, &mut bytes).expect(FITS);
         let key_len = match self {
             // There is one for each partition of each commit, so it is not copied.
-            GroupRecord::OffsetCommit { value, .. } => {
-                bytes.len() - postcard::serialize_with_flavor(value, Size::default()).expect(FITS)
-            }
-            _ => postcard::serialize_with_flavor(&self.tombstone(), Size::default()).expect(FITS) - 1,
+            GroupRecord::OffsetCommit { value, .. } => bytes.len() - postcard::serialized_size(value).expect(FITS),
+            _ => postcard::serialized_size(&self.tombstone()).expect(FITS) - 1,
         };
         Serialized { bytes, key_len }
     }

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 /// What the file has.
 pub(super) fn encode(content: &impl Serialize) -> Bytes {
-    let content = postcard::to_allocvec(content).expect("it is always serialisable into memory");
+    let content = postcard::to_vec(content).expect("it is always serialisable into memory");
     let crc = crc32c::crc32c(&content).to_be_bytes();
     [&crc[..], &content].concat().into()
 }

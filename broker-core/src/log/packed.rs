@@ -41,7 +41,7 @@ impl PackedSegment {
         let mut blocks = Vec::new();
         let mut packed_len = 0;
         for block in bytes.chunks(BLOCK_BYTES) {
-            let len = lz4_flex::compress_into(block, &mut buffer).ok()?;
+            let len = lz4_flex::block::compress_into(block, &mut buffer).ok()?;
             blocks.push(buffer[..len].into());
             packed_len += len;
             if packed_len > blocks.len() * BLOCK_BYTES / 2 {
@@ -57,7 +57,7 @@ impl PackedSegment {
     fn unpack(&self) -> Bytes {
         let mut bytes = vec![0; self.len];
         for (block, plain) in self.blocks.iter().zip(bytes.chunks_mut(BLOCK_BYTES)) {
-            lz4_flex::decompress_into(block, plain).expect("it was compressed here");
+            lz4_flex::block::decompress_into(block, plain).expect("it was compressed here");
         }
         bytes.into()
     }

@@ -23,7 +23,7 @@ impl ElectionState {
     /// Version, state, and the CRC-32C of both.
     pub fn encode(&self) -> Bytes {
         let mut bytes: Vec<u8> =
-            postcard::to_allocvec(&(VERSION, self)).expect("numbers are always serialisable into memory");
+            postcard::to_vec(&(VERSION, self)).expect("numbers are always serialisable into memory");
         let crc = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&crc.to_be_bytes());
         bytes.into()

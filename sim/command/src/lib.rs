@@ -90,13 +90,11 @@ struct Host {
 }
 
 /// The whole command, with the process's arguments.
-#[must_use]
 pub fn main() -> ExitCode {
     main_with(sim_engine::runner::run)
 }
 
 /// The command with another runner in the place of [`sim_engine::runner::run`].
-#[must_use]
 pub fn main_with(runner: Runner) -> ExitCode {
     if let Some(exit) = sim_programs::builtin::run_if_host() {
         return exit;

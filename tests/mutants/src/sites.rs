@@ -197,7 +197,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
 
     fn visit_item_impl(&mut self, item: &'ast syn::ItemImpl) {
         let of_words = ["Debug", "Display"];
-        let is_for_people = item.trait_.as_ref().is_some_and(|(_, path, _)| {
+        let is_for_people = item.trait_.as_ref().is_some_and(|(path, _)| {
             let name = path.segments.last().map(|segment| segment.ident.to_string());
             name.is_some_and(|name| of_words.contains(&&*name))
         });
@@ -282,7 +282,7 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_arm(&mut self, arm: &'ast syn::Arm) {
-        if let Some((_, guard)) = &arm.guard
+        if let syn::Pat::Guard(syn::PatGuard { guard, .. }) = &arm.pat
             && !has_let(guard)
         {
             self.add(guard, Defect::Never);

@@ -188,7 +188,7 @@ pub(super) fn commit_offsets(
         producer_id: ProducerId(asked.producer_id.0),
         producer_epoch: ProducerEpoch(asked.producer_epoch),
         group: asked.group_id.as_str().into(),
-        generation: GroupEpoch(asked.generation_id),
+        generation: GroupEpoch(asked.generation_id_or_member_epoch),
         member: optional(&asked.member_id),
         instance: asked.group_instance_id.as_deref().map(Into::into),
         partitions: partitions.collect(),

@@ -1,4 +1,4 @@
-//! The messages whose newest versions `kafka-protocol` lacks, because it is generated from Kafka 4.1.
+//! The messages of share groups. Unlike the types of `kafka-protocol`, they share the parts that they have in common.
 #![allow(missing_docs, reason = "the fields are those of Kafka's schemas")]
 
 mod encoding;

@@ -40,7 +40,7 @@ pub(crate) struct Partition {
     /// Every replica that it ever had. An index into this list is called a slot.
     pub replicas: Vec<Replica>,
     /// The node of each slot. Replicas are large, so searching them would miss the cache for each.
-    nodes: SmallVec<[NodeId; 4]>,
+    nodes: SmallVec<NodeId, 4>,
     /// When the controller first committed a state for it.
     pub created: Option<SimTime>,
     /// When the controller last replaced an ISR that was smaller than `min.insync.replicas`.

@@ -415,7 +415,7 @@ impl Stage {
                 }
                 let taken = Event::OffsetCommitted(trace::OffsetCommitted {
                     group: group_of(name),
-                    member: Some(member).filter(|_| words[2] != "-1"),
+                    member: (words[2] != "-1").then_some(member),
                     epoch: epoch(words[2]),
                     partition: partition(words[0]),
                     offset: offset(words[1]),

@@ -376,6 +376,6 @@ impl Search<'_> {
         };
         let previous = core::mem::replace(&mut self.best, case);
         self.larger.push((previous.document, previous.outcome.seed));
-        Some(index).filter(|_| !self.is_cut_off)
+        (!self.is_cut_off).then_some(index)
     }
 }

@@ -15,7 +15,6 @@ use std::process::ExitCode;
 use sim_databases::query;
 
 /// Runs a host, whose plan is the JSON on standard input.
-#[must_use]
 pub fn run(kind: &str) -> ExitCode {
     let mut input = Vec::new();
     let result = io::stdin().read_to_end(&mut input).and_then(|_| match kind {

@@ -248,7 +248,7 @@ fn fetch(version: &str, home: &Path) -> Result<(), Error> {
             "-DoutputDirectory=libs",
             &format!("-Dkafka.version={version}"),
         ]);
-        maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies");
+        maven.arg("org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies");
         check_output(
             &format!("fetch Kafka {version} with Maven"),
             &maven.output().map_err(|_| Error::NoMaven)?,

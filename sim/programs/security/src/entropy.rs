@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use p256::ecdsa::signature::Signer as _;
 use p256::ecdsa::{self, DerSignature};
-use p256::elliptic_curve::sec1::ToEncodedPoint;
+use p256::elliptic_curve::sec1::ToSec1Point;
 use p256::pkcs8::EncodePrivateKey;
-use p256::{EncodedPoint, PublicKey, SecretKey, ecdh};
+use p256::{PublicKey, Sec1Point, SecretKey, ecdh};
 use ring::hmac;
 use ring::rand::SystemRandom;
 use rustls::crypto::{ActiveKeyExchange, CryptoProvider, GetRandomFailed, SharedSecret, SupportedKxGroup};
@@ -134,13 +134,13 @@ struct P256(Entropy);
 
 struct P256Exchange {
     secret: SecretKey,
-    public: EncodedPoint,
+    public: Sec1Point,
 }
 
 impl SupportedKxGroup for P256 {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, rustls::Error> {
         let secret = self.0.p256_key();
-        let public = secret.public_key().to_encoded_point(false);
+        let public = secret.public_key().to_sec1_point(false);
         Ok(Box::new(P256Exchange { secret, public }))
     }
 
@@ -173,13 +173,13 @@ impl ActiveKeyExchange for P256Exchange {
 #[derive(Clone, Debug)]
 pub(crate) struct Key {
     secret: ecdsa::SigningKey,
-    public: EncodedPoint,
+    public: Sec1Point,
 }
 
 impl Key {
     pub fn generate(entropy: &Entropy) -> Key {
         let secret = ecdsa::SigningKey::from(entropy.p256_key());
-        let public = secret.verifying_key().to_encoded_point(false);
+        let public = secret.verifying_key().to_sec1_point(false);
         Key { secret, public }
     }
 

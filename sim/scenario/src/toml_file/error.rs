@@ -207,8 +207,8 @@ fn missing_path(path: &str) -> String {
     let shipped = inventory::iter::<Embedded>().flat_map(|embedded| embedded.0);
     let built_in = shipped.map(|(name, _)| *name).find_map(|name| {
         let (folder, file) = name.split_once('/')?;
-        let whole = Some(name).filter(|_| name == wanted || file == wanted);
-        whole.or(Some(folder).filter(|_| folder == path.trim_end_matches('/')))
+        let whole = (name == wanted || file == wanted).then_some(name);
+        whole.or((folder == path.trim_end_matches('/')).then_some(folder))
     });
     match built_in {
         Some(name) => format!("did you mean the built-in `shipped:{name}`?"),

@@ -29,7 +29,7 @@ impl World<'_> {
     #[cold]
     pub(super) fn forgotten_by(&mut self, connection: Connection) -> Option<usize> {
         let (state, now) = (&mut self.network.connections[connection as usize], self.now);
-        let client = Some(state.client).filter(|_| !state.is_stream)?;
+        let client = (!state.is_stream).then_some(state.client)?;
         let balancers = self.load_balancers.iter_mut();
         for balancer in balancers.filter(|balancer| balancer.clients.contains(&client)) {
             let idle = Duration::from_nanos(now.saturating_sub(state.last_used().max(balancer.since)));

@@ -197,7 +197,7 @@ pub(super) struct ConnectionState {
     /// Whether a fault holds messages of this direction: later ones queue behind them.
     pub(super) held: [bool; 2],
     /// The requests that have reached the server and wait for their answers, in their order. Mostly there is only one.
-    unanswered: SmallVec<[Waiting; 1]>,
+    unanswered: SmallVec<Waiting, 1>,
     /// The requests that have none.
     pub(super) sockets: Sockets,
     windows: [Window; 2],

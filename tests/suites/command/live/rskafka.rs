@@ -1,6 +1,7 @@
 //! A Kafka client that was not written here, against the default cluster.
 
 use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
 
 use rskafka::chrono::{DateTime, Utc};
 use rskafka::client::ClientBuilder;
@@ -35,7 +36,8 @@ fn rskafka_keeps_its_records_across_a_leader_kill(place: &Place) {
         .unwrap()
         .modified()
         .unwrap();
-    let now = DateTime::from_timestamp_millis(DateTime::<Utc>::from(written).timestamp_millis()).unwrap();
+    let millis = written.duration_since(UNIX_EPOCH).unwrap().as_millis();
+    let now = DateTime::from_timestamp_millis(millis.try_into().unwrap()).unwrap();
     runtime.block_on(async {
         let client = ClientBuilder::new(server.brokers.clone()).build().await.unwrap();
         client

@@ -12,7 +12,7 @@ use crate::model::nodes::Nodes;
 #[derive(Default)]
 pub(crate) struct Owners {
     /// Each commit reads the owners of all its partitions, so the usual single one is kept inline.
-    owners: IndexedMap<TopicPartition, SmallVec<[Owner; 1]>>,
+    owners: IndexedMap<TopicPartition, SmallVec<Owner, 1>>,
     /// The node behind each member id, and the run of its process unless it has given up the id.
     nodes: SortedMap<MemberId, (NodeId, Option<usize>)>,
     /// The node that last took each partition.
@@ -139,7 +139,7 @@ impl Owners {
             self.newest.insert(*partition, node);
             let owners = self.owners.entry(*partition).or_default();
             let is_gone = |owner: &mut Owner| owner.node == node || !scene.nodes.is_in_run(owner.node, owner.life);
-            for owner in owners.drain_filter(is_gone) {
+            for owner in owners.extract_if(.., is_gone) {
                 self.former.push((*partition, owner, scene.at.time));
             }
             let (member, since) = (fact.member.clone(), scene.at);
@@ -155,7 +155,7 @@ impl Owners {
     pub(in crate::model) fn released(&mut self, at: At, node: NodeId, partition: TopicPartition) {
         self.released.insert((node, partition), at);
         if let Some(owners) = self.owners.get_mut(&partition) {
-            for owner in owners.drain_filter(|owner| owner.node == node) {
+            for owner in owners.extract_if(.., |owner| owner.node == node) {
                 self.former.push((partition, owner, at.time));
             }
         }

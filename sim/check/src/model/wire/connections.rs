@@ -35,7 +35,7 @@ pub(crate) struct Connection {
     /// When it was opened, until a request is sent over it.
     pub opening: Option<SimTime>,
     /// Oldest first. Most connections have one at a time, which is kept inline.
-    pub exchanges: SmallVec<[Exchange; 1]>,
+    pub exchanges: SmallVec<Exchange, 1>,
     /// The session id and epoch of the last two fetches, oldest first.
     pub fetch_epochs: [(i32, i32); 2],
     /// Until when the server does not read it, because it throttles the client.

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use mail_parser::{MessageParser, PartType};
+use mail_parser::MessageParser;
 use serde_json::{Value, json};
 use smtp_proto::{AUTH_LOGIN, AUTH_PLAIN, AUTH_XOAUTH2, Error, Request};
 
@@ -161,19 +161,18 @@ impl Session {
 
 impl Mail {
     fn decoded(&self) -> Value {
-        let message = MessageParser::default().parse(&self.content).unwrap_or_default();
-        let texts = message.parts.iter().filter_map(|part| match &part.body {
-            PartType::Text(text) | PartType::Html(text) => Some(text.trim_end()),
-            _ => None,
-        });
-        let mut body = Vec::from_iter(texts).join("\n");
+        let parsed = MessageParser::default().parse(&self.content);
+        let message = parsed.as_ref().map(|parsed| parsed.root());
+        let parts = message.iter().flat_map(|message| message.parts());
+        let texts = Vec::from_iter(parts.filter(|part| part.is_text()).filter_map(|part| part.text()));
+        let mut body = Vec::from_iter(texts.iter().map(|text| text.trim_end())).join("\n");
         // Some clients send bare text, which may even look like a header.
-        if body.is_empty() && (message.parts.is_empty() || message.subject().is_none()) {
+        if body.is_empty() && message.is_none_or(|message| message.subject().is_none()) {
             body = String::from_utf8_lossy(self.content.trim_ascii()).into_owned();
         }
         let headers = || {
-            let headers = message.parts.iter().take(1).flat_map(|part| &part.headers);
-            headers.filter_map(|header| Some((header.name().to_ascii_lowercase(), header.value.as_text()?)))
+            let headers = message.iter().flat_map(|message| message.headers().iter());
+            headers.filter_map(|header| Some((header.raw_name().to_ascii_lowercase(), header.value().as_text()?)))
         };
         json!({
             "from": self.sender,

@@ -511,7 +511,7 @@ fn replies_early(model: &Observed<'_>, node: NodeId) -> bool {
     let (mut batches, mut late_batches) = (0, 0);
     for call in model.handling.calls.all() {
         if call.server == node {
-            last_reply = Some(call.ended).filter(|_| !call.has_failed());
+            last_reply = (!call.has_failed()).then_some(call.ended);
         } else if call.client == node && call.is_to_dependency() {
             return false;
         } else if call.client == node && call.operation == Operation::Kafka(ApiKey::Produce) {

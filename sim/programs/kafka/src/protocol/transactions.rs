@@ -131,7 +131,7 @@ impl Translate for core::TxnOffsetCommitRequest {
             .with_producer_id(self.producer_id.0.into())
             .with_producer_epoch(self.producer_epoch.0)
             .with_group_id(text(&self.group).into())
-            .with_generation_id(self.generation.0)
+            .with_generation_id_or_member_epoch(self.generation.0)
             .with_member_id(self.member.as_ref().map(text).unwrap_or_default())
             .with_group_instance_id(self.instance.as_ref().map(text))
             .with_topics(by_topic(partitions, |id, partitions| {

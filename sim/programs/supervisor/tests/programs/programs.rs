@@ -718,6 +718,7 @@ fn spin_waits() {
     count_signals(libc::SIGALRM, 0);
     unsafe { libc::alarm(1) };
     thread::sleep(Duration::from_millis(990));
+    #[expect(clippy::missing_spin_loop, reason = "programs also spin without a hint")]
     while SIGNALS.load(Ordering::Relaxed) == 0 {}
     println!("ms, signal at {}", now());
 }

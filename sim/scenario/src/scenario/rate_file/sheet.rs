@@ -8,7 +8,7 @@ use super::times::{DAY, is_date, moment, time_of_day};
 use crate::encoding::decode;
 
 /// In the order in which they are tried: a comma may also be a decimal separator.
-const SEPARATORS: [u8; 4] = [b'\t', b';', b'|', b','];
+const SEPARATORS: [u8; 4] = *b"\t;|,";
 /// The layout is taken from this many rows at the top.
 const SURVEYED: usize = 200;
 /// The most columns.

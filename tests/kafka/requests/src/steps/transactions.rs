@@ -345,7 +345,11 @@ pub(super) fn commit_offsets(run: &mut Run<'_>, dice: &Dice) {
         .with_group_id(run.name(group))
         .with_topics(topics.collect());
     if version >= 3 {
-        (request.member_id, request.group_instance_id, request.generation_id) = groups::committer(run, dice);
+        (
+            request.member_id,
+            request.group_instance_id,
+            request.generation_id_or_member_epoch,
+        ) = groups::committer(run, dice);
     }
     verified(run, to, (version, 4), &request);
     groups::reveal_new_group(run);

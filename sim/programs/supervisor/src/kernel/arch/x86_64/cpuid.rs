@@ -99,12 +99,7 @@ fn set_faulting(faults: bool) {
 }
 
 fn execute(leaf: u32, subleaf: u32) -> [u32; 4] {
-    #[allow(
-        unused_unsafe,
-        reason = "the intrinsic is unsafe in Rust 1.91, and safe in later releases"
-    )]
-    // SAFETY: every x86-64 processor has the instruction.
-    let result = unsafe { __cpuid_count(leaf, subleaf) };
+    let result = __cpuid_count(leaf, subleaf);
     [result.eax, result.ebx, result.ecx, result.edx]
 }
 
