@@ -1,6 +1,6 @@
 module relay
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/Shopify/sarama v1.38.1
