@@ -3,9 +3,9 @@
 # shellcheck source-path=SCRIPTDIR
 source "$(dirname "$0")/../interop/env.sh"
 install_python
-require npm nodejs 22
-require javac openjdk 17
-require mvn maven 3.9
+require npm nodejs 26
+require javac openjdk 25
+require mvn maven 3
 require_postgresql
 "$root/scenarios/programs/install" java javascript python go
 "$root/tests/containers/build"

@@ -37,7 +37,7 @@ def family(pid: int) -> Iterator[int]:
 def anonymous_bytes(pid: int) -> int:
     try:
         _, resident, shared, *_ = map(int, Path(f"/proc/{pid}/statm").read_text().split())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     return (resident - shared) * os.sysconf("SC_PAGE_SIZE")
 

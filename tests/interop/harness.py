@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -19,10 +19,8 @@ TRIAL = os.environ.get("TRIAL", str(ROOT / "target/release/trial"))
 PATIENCE = 90
 """Seconds to wait for something that must happen. Generous, for loaded machines."""
 
-T = TypeVar("T")
 
-
-def eventually(condition: Callable[[], T | None]) -> T:
+def eventually[T](condition: Callable[[], T | None]) -> T:
     """Polls until the condition returns something true, and returns that."""
     deadline = time.monotonic() + PATIENCE
     while not (result := condition()):

@@ -28,7 +28,7 @@ def trial(out, code, *arguments, plots: bool = False, **variables):
 def descendants(pid):
     try:
         lists = [path.read_text() for path in Path(f"/proc/{pid}/task").glob("*/children")]
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return []
     return [found for child in " ".join(lists).split() for found in (child, *descendants(child))]
 
@@ -36,7 +36,7 @@ def descendants(pid):
 def is_node(pid):
     try:
         return b"kafka.Kafka" in Path(f"/proc/{pid}/cmdline").read_bytes()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
 
 

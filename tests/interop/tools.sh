@@ -60,7 +60,7 @@ install_python() {
 
 # from_npm SOURCES FOLDER: installs the packages of SOURCES/package-lock.json in FOLDER.
 from_npm() {
-    require npm nodejs 22
+    require npm nodejs 26
     cmp --silent "$1/package-lock.json" "$2/installed.json" && return
     mkdir -p "$2"
     cp "$1"/package{,-lock}.json "$2"
@@ -74,7 +74,7 @@ install_linters() {
     install_python
     install_node
     install_playwright
-    require go go 1.26
+    require go go 1
     require actionlint actionlint 1.7
 }
 
@@ -88,13 +88,13 @@ install_docs_tools() {
 
 # install_kafka VERSION: lays out libs/ and bin/ as in Kafka's distribution.
 install_kafka() {
-    require javac openjdk 17
-    require mvn maven 3.9
+    require javac openjdk 25
+    require mvn maven 3
     local home=$installed/kafka-$1 tool
     if ! cmp --silent "$interop/apache-kafka/pom.xml" "$home/installed.xml"; then
         rm -rf "$home"
         maven --file "$interop/apache-kafka/pom.xml" -Dkafka.version="$1" -DoutputDirectory="$home/libs" \
-            org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+            org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
         cp "$interop/apache-kafka/pom.xml" "$home/installed.xml"
     fi
     # Kafka 3.9 brings a second back end for logging.
@@ -107,10 +107,10 @@ install_kafka() {
 
 # Builds the services of scenarios/programs, except Spring's. This compiles the Java ones with -Xlint:all -Werror.
 install_plain_services() {
-    require npm nodejs 22
-    require javac openjdk 17
-    require mvn maven 3.9
-    require go go 1.26
+    require npm nodejs 26
+    require javac openjdk 25
+    require mvn maven 3
+    require go go 1
     "$root/scenarios/programs/install" python java javascript go go-race
 }
 
@@ -128,12 +128,12 @@ install_deployments() {
     local sources=$interop/deployments spring=$installed/deployments/spring
     CGO_ENABLED=0 go build -C "$sources" -o "$installed/deployments/" .
     maven --file "$sources/pom.xml" -DoutputDirectory="$spring" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
     javac -Xlint:all,-classfile -Werror -proc:none -cp "$spring/*" -d "$spring" "$sources/Service.java"
 }
 
 install_old_clients() {
-    require go go 1.26
+    require go go 1
     CGO_ENABLED=0 go build -C "$interop/old-clients" -o "$installed/old-clients/" .
 }
 
@@ -171,7 +171,7 @@ install_compose() {
 install_web_service() {
     local built=$installed/images
     maven --file "$interop/images/pom.xml" -DoutputDirectory="$built" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
     javac -Xlint:all,-classfile -Werror -proc:none -cp "$built/*" -d "$built" \
         "$interop/images/WebInvoicer.java" "$root/scenarios/programs/spring/Invoicer.java"
 }

@@ -1,4 +1,4 @@
-FROM eclipse-temurin:17-jre
+FROM eclipse-temurin:25-jre
 COPY libs /connect/libs
 USER nobody
 ENTRYPOINT ["java", "-Xmx256m", "-cp", "/connect/libs/*", "org.apache.kafka.connect.cli.ConnectDistributed"]

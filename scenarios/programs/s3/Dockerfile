@@ -1,4 +1,4 @@
-FROM python:3.12-slim
+FROM python:3.15-slim
 WORKDIR /app
 COPY requirements.txt uploader.py ./
 RUN pip install --no-cache-dir --requirement requirements.txt

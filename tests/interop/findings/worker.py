@@ -19,7 +19,7 @@ def call(path: str) -> bool:
             connection.request("GET", f"/{path}")
             connection.getresponse().read()
             return True
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             if f"gives-up-on-{path}" in BUGS:
                 return False
         finally:

@@ -111,7 +111,7 @@ class Connections:
             idle.append(connection)
             connection = None
             return response
-        except (OSError, asyncio.IncompleteReadError):
+        except OSError, asyncio.IncompleteReadError:
             raise StepError("disconnected") from None
         finally:
             if connection:

@@ -1,7 +1,5 @@
 """A cluster, and the client of its control endpoint."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

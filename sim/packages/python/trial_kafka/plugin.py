@@ -1,7 +1,5 @@
 """The pytest plugin: the `kafka` fixture, whose verdict is a part of the test's result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -66,7 +64,7 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: Any) ->
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Tears the cluster down early, after the fixtures that use it. Later, the test would already count as passed."""
     __tracebackhide__ = True
     yield
