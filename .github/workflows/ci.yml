@@ -11,6 +11,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/languages
       - uses: actions/cache@v4
         with:
           path: |
@@ -36,6 +37,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/languages
       - run: cargo run --locked -- run scenarios/tour
       - if: runner.os == 'Linux'
         run: |

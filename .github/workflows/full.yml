@@ -17,6 +17,7 @@ jobs:
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/languages
       - uses: actions/cache@v4
         with:
           path: |

@@ -12,6 +12,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/languages
       - run: cargo run --release --locked -p sim -- hunt shipped:swarm --profile ci --for 45m --seed "$GITHUB_RUN_ID"
       - uses: actions/upload-artifact@v4
         if: failure()
@@ -23,6 +24,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/languages
       - run: cargo test --workspace --lib --locked --no-fail-fast
         env:
           PROPTEST_RNG_SEED: ${{ github.run_id }}

@@ -18,6 +18,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: ./.github/actions/languages
       - uses: mamba-org/setup-micromamba@v2
       - run: rustup component add llvm-tools
       - run: sim/packages/compile
