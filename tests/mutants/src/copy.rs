@@ -98,9 +98,8 @@ fn cargo(root: &Path, copy: &Path, subcommand: &str) -> Command {
 /// Starts from the repository's own build. Cargo rebuilds the workspace's crates, because their copies are newer.
 fn reuse_dependencies(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("the folder can be made");
-    let parts = [".fingerprint", "build", "deps"].map(|part| from.join(part));
     // Whatever is missing gets built.
-    let _ = Command::new("cp").arg("-pR").args(parts).arg(to).output();
+    let _ = Command::new("cp").arg("-pR").arg(from.join("build")).arg(to).output();
 }
 
 /// Removes the files that the last run copied and the repository no longer has.

@@ -233,8 +233,9 @@ fn asked_seed() -> Option<u64> {
 /// `target/trial`, where cargo put this test's program; else `trial-runs`.
 fn default_folder() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
-    let deps = program.parent().filter(|folder| folder.ends_with("deps"));
-    let target = deps.and_then(Path::parent).and_then(Path::parent);
+    // Cargo's path is TARGET/PROFILE/build/PACKAGE/HASH/out/PROGRAM.
+    let build = program.ancestors().nth(4).filter(|folder| folder.ends_with("build"));
+    let target = build.and_then(Path::parent).and_then(Path::parent);
     target.map_or_else(|| PathBuf::from("trial-runs"), |target| target.join("trial"))
 }
 
