@@ -1,4 +1,4 @@
 FROM localhost/debian
-RUN add-packages openjdk-17-jre-headless
-ENV LANG=C.UTF-8
+COPY jre /opt/java
+ENV PATH=/opt/java/bin:$PATH LANG=C.UTF-8
 CMD ["java", "-version"]
