@@ -2,7 +2,7 @@
 //!
 //! Each has the name and the parameters of the original, asks whether its thread is guarded, and else calls the next
 //! symbol of its name, the original. The variadic `syscall` is declared with all parameters that it ever takes: on the
-//! ABIs of Linux they are passed alike, and the original looks only at those that the call's number calls for.
+//! ABIs of Linux they are passed alike, and the original looks only at those that the system call needs.
 
 #![allow(
     unsafe_code,
