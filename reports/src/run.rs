@@ -21,7 +21,7 @@ use crate::{escape, numbers};
 #[cfg(feature = "junit")]
 mod junit;
 #[cfg(feature = "junit")]
-pub use junit::junit;
+pub use junit::{junit, junit_of_suites};
 mod shards;
 use grid::Grid;
 

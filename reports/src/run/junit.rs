@@ -17,7 +17,6 @@ use crate::verdict::Word;
 /// # Errors
 /// What the writer of XML says.
 pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
-    let mut report = Report::new("trial");
     let mut suites: BTreeMap<&str, TestSuite> = BTreeMap::new();
     for scenario in &run.scenarios {
         let (suite, name) = scenario
@@ -51,7 +50,20 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
         let suite = suites.entry("shards").or_insert_with(|| TestSuite::new("shards"));
         suite.add_test_case(TestCase::new(missing, status));
     }
-    report.add_test_suites(suites.into_values());
+    junit_of_suites(suites.into_values())
+}
+
+/// The XML of any test suites, in the form that all of Trial's commands write.
+///
+/// # Errors
+/// Fails if the suites cannot be serialized.
+pub fn junit_of_suites(suites: impl IntoIterator<Item = TestSuite>) -> Result<String, quick_junit::SerializeError> {
+    let mut report = Report::new("trial");
+    for mut suite in suites {
+        // Released versions counted skipped cases in `disabled`, so users' scripts may read it.
+        suite.disabled = Some(suite.skipped);
+        report.add_test_suite(suite);
+    }
     report.to_string()
 }
 

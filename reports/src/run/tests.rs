@@ -83,6 +83,19 @@ fn junit_has_a_suite_for_each_folder() {
     insta::assert_snapshot!(xml);
 }
 
+#[cfg(feature = "junit")]
+#[test]
+fn junit_counts_skipped_cases_as_disabled_too() {
+    use quick_junit::{TestCase, TestCaseStatus, TestSuite};
+
+    let mut suite = TestSuite::new("groups");
+    suite.add_test_case(TestCase::new("checked", TestCaseStatus::success()));
+    suite.add_test_case(TestCase::new("not checked", TestCaseStatus::skipped()));
+    let xml = junit_of_suites([suite]).expect("it is written");
+    let expected = r#"<testsuite name="groups" tests="2" skipped="1" errors="0" failures="0" disabled="1">"#;
+    assert!(xml.contains(expected), "{xml}");
+}
+
 #[test]
 fn parts_make_a_whole() {
     let folder = Path::new("part");

@@ -7,6 +7,7 @@ use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use reports::escape::{github_data, printable};
 use reports::numbers::counted;
 use reports::requirements::{Kind, Requirement, Requirements, Status};
+use reports::run::junit_of_suites;
 use reports::table::{Cell, Table};
 use serde::Serialize;
 
@@ -183,7 +184,6 @@ impl Report {
             status.set_message(printable(&requirement.reason));
             suite.add_test_case(TestCase::new(printable(&requirement.title()), status));
         }
-        let mut report = quick_junit::Report::new("trial");
-        report.add_test_suite(suite).to_string().map_err(io::Error::other)
+        junit_of_suites([suite]).map_err(io::Error::other)
     }
 }

@@ -3,8 +3,9 @@
 use std::io;
 use std::path::Path;
 
-use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use reports::escape::{github_data, github_property, printable};
+use reports::run::junit_of_suites;
 
 use super::words;
 use crate::results::{Load, Results, Row};
@@ -50,8 +51,7 @@ pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
         case.set_classname(printable(&results.file));
         suite.add_test_case(case);
     }
-    let mut report = Report::new("trial");
-    report.add_test_suite(suite).to_string().map_err(io::Error::other)
+    junit_of_suites([suite]).map_err(io::Error::other)
 }
 
 fn unsuccessful(message: &str) -> TestCaseStatus {
