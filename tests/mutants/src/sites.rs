@@ -282,10 +282,12 @@ impl<'ast> Visit<'ast> for Finder<'_> {
     }
 
     fn visit_arm(&mut self, arm: &'ast syn::Arm) {
-        if let syn::Pat::Guard(syn::PatGuard { guard, .. }) = &arm.pat
-            && !has_let(guard)
-        {
-            self.add(guard, Defect::Never);
+        // A guard is part of the pattern, which `visit_pat` skips.
+        if let syn::Pat::Guard(syn::PatGuard { guard, .. }) = &arm.pat {
+            if !has_let(guard) {
+                self.add(guard, Defect::Never);
+            }
+            self.visit_expr(guard);
         }
         visit::visit_arm(self, arm);
     }
@@ -306,5 +308,31 @@ fn has_let(condition: &syn::Expr) -> bool {
         syn::Expr::Let(_) => true,
         syn::Expr::Binary(binary) => has_let(&binary.left) || has_let(&binary.right),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_sites_inside_a_match_guard() {
+        let text = "fn f() { match reply { Some(answer) if !answer.is_empty() => 1, _ => 0 } }";
+        let mut sites = Vec::new();
+        let mut finder = Finder {
+            file: Path::new("lib.rs"),
+            text,
+            sites: &mut sites,
+            modules: Vec::new(),
+            function: String::new(),
+        };
+        finder.visit_file(&syn::parse_file(text).expect("it is Rust"));
+        assert_eq!(
+            Vec::from_iter(sites.iter().map(|site| site.change.as_str())),
+            [
+                "`!answer.is_empty()` is never true",
+                "`!answer.is_empty()` is `answer.is_empty()`"
+            ]
+        );
     }
 }
