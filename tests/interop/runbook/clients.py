@@ -69,10 +69,11 @@ class Clients:
         for number in count():
             for topic in self.topics:
                 producer.produce(topic, str(number).encode(), str(number).encode(), on_delivery=self._delivered)
-            producer.poll(0)
+            # If a batch fails while the next is in flight, librdkafka bumps its epoch and may store a retry twice:
+            # https://github.com/confluentinc/librdkafka/issues/4953. So each partition has one batch at a time.
+            assert producer.flush(PATIENCE) == 0
             if self._stop_writing.wait(0.2):
                 break
-        assert producer.flush(PATIENCE) == 0
 
     def _delivered(self, error: KafkaError | None, message: Message) -> None:
         if error:
