@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::protocol::{ErrorCode, FetchMetadata, FetchPartition, FetchResponse};
-use crate::sorted::{IndexedMap, SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedMap, SortedSet, sort_by_key};
 use crate::types::TopicPartition;
 
 /// What one reader reads from one broker, and how much of that the broker knows already.
@@ -111,7 +111,7 @@ impl FetchSession {
         let forgotten = core::mem::take(&mut self.forgotten);
         let (partitions, forgotten) = if self.next.is_full() {
             let mut all: Vec<&Wanted> = self.partitions.values().collect();
-            all.sort_by_key(|wanted| wanted.turn);
+            sort_by_key(&mut all, |wanted| wanted.turn);
             let all = all.into_iter().map(|wanted| wanted.fetch.clone());
             (all.collect(), Box::default())
         } else {

@@ -11,9 +11,12 @@ use core::ops::{Bound, Index, RangeBounds};
 use core::slice;
 
 mod indexed;
+mod sort;
 
 #[doc(hidden)]
 pub use indexed::IndexedMap;
+#[doc(hidden)]
+pub use sort::{sort, sort_by, sort_by_key};
 
 /// A map in a sorted list.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

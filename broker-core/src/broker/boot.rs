@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use crate::log::{LogFiles, PackedSegment, PackedSegments, SegmentIndex};
 use crate::machine::Context;
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 use crate::types::{Offset, TopicPartition};
 
 /// The reading of a disk.
@@ -154,9 +154,9 @@ impl Disk {
 
     /// Reads may end in any order.
     fn sorted(mut self) -> Disk {
-        self.metadata_segments.sort_by_key(|(base, _)| *base);
+        sort_by_key(&mut self.metadata_segments, |(base, _)| *base);
         for log in self.logs.values_mut() {
-            log.segments.sort_by_key(|(base, _)| *base);
+            sort_by_key(&mut log.segments, |(base, _)| *base);
         }
         self
     }

@@ -8,7 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{ConfigChange, KafkaVersion, ThrottleSide, TopicConfig, TopicSettings};
-use crate::sorted::SortedMap;
+use crate::sorted::{SortedMap, sort};
 use crate::types::{NodeId, TopicName};
 
 /// Each topic config with the broker configs that give its default. Only the first of those can change at run time.
@@ -286,7 +286,7 @@ pub fn change_broker_configs_in(
         check(version, broker, key, &text)?;
         properties.push((key.clone(), text));
     }
-    properties.sort();
+    sort(&mut properties);
     Ok(properties)
 }
 

@@ -10,6 +10,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{AutoOffsetReset, BrokerConfig, ConfigChange, Properties, ShareGroupConfig, millis};
+use crate::sorted::sort;
 
 /// What a group has in place of the brokers' configs. The group need not exist.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default, Serialize, Deserialize)]
@@ -122,7 +123,7 @@ pub fn change_group_configs(
             }
         }
     }
-    overrides.sort();
+    sort(&mut overrides);
     if config.session_timeout(broker) <= config.heartbeat_interval(broker) {
         return Err("consumer.session.timeout.ms must be greater than consumer.heartbeat.interval.ms".into());
     }

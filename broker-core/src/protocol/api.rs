@@ -22,6 +22,7 @@ use super::share_state::*;
 use super::transactions::*;
 use crate::config::KafkaVersion;
 use crate::protocol::ErrorCode;
+use crate::sorted::sort;
 use crate::types::{Listener, TransactionVersion};
 
 /// The type in which [`Request`] holds a request.
@@ -121,7 +122,7 @@ macro_rules! api {
             pub fn errors(&self) -> Vec<ErrorCode> {
                 let mut errors = match self { $(Response::$name(body) => $request::error_codes(body),)* };
                 errors.retain(|error| !error.is_ok());
-                errors.sort();
+                sort(&mut errors);
                 errors.dedup();
                 errors
             }
@@ -318,7 +319,7 @@ impl ApiVersionsResponse {
     pub fn of_version(listener: Listener, version: KafkaVersion) -> ApiVersionsResponse {
         let served = ApiKey::ALL.iter().filter(|api| api.is_offered(listener, version));
         let mut api_keys: Vec<ApiVersion> = served.map(|api| api.version()).collect();
-        api_keys.sort();
+        sort(&mut api_keys);
         ApiVersionsResponse {
             error: ErrorCode::None,
             api_keys,

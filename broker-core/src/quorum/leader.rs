@@ -8,7 +8,7 @@ use super::progress::Progress;
 use crate::config::Quirks;
 use crate::machine::{Instant, ReplyTo};
 use crate::protocol::BatchBuilder;
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 use crate::types::{NodeId, Offset};
 
 /// The leader of one epoch. Pure bookkeeping: `Quorum` feeds it and acts on what it says.
@@ -152,7 +152,7 @@ impl LeaderState {
     /// The other voters, the longest log first: who should stand when this leader resigns.
     pub fn successors(&self) -> Vec<NodeId> {
         let mut voters: Vec<NodeId> = self.voters.keys().copied().collect();
-        voters.sort_by_key(|voter| core::cmp::Reverse(self.voters[voter].end));
+        sort_by_key(&mut voters, |voter| core::cmp::Reverse(self.voters[voter].end));
         voters
     }
 

@@ -4,6 +4,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::machine::{Instant, earliest};
+use crate::sorted::sort_by_key;
 use crate::types::{LeaderEpoch, NodeId, TopicPartition};
 
 use super::batch::{Batch, OpenBatch};
@@ -161,7 +162,7 @@ impl Partition {
         self.sequence.begin(identity);
         let batches = self.in_flight.iter_mut().chain(&mut self.queue);
         let mut numbered: Vec<&mut Batch> = batches.filter(|batch| batch.sequence.is_some()).collect();
-        numbered.sort_by_key(|batch| batch.position);
+        sort_by_key(&mut numbered, |batch| batch.position);
         for batch in numbered {
             let (identity, ordinal) = self.sequence.take(batch.count());
             batch.set_sequence(identity, ordinal);
@@ -212,7 +213,7 @@ impl Partition {
         let (waiting, kept): (VecDeque<Batch>, VecDeque<Batch>) = self.queue.drain(..).partition(&is_wanted);
         self.queue = kept;
         taken.extend(waiting);
-        taken.sort_by_key(|batch| batch.position);
+        sort_by_key(&mut taken, |batch| batch.position);
         taken
     }
 }

@@ -5,6 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::protocol::{AcknowledgeType, AcknowledgementBatch};
+use crate::sorted::sort_by_key;
 use crate::types::Offset;
 
 #[derive(Default)]
@@ -41,7 +42,7 @@ impl Acknowledgements {
     pub fn batches(&self) -> Vec<AcknowledgementBatch> {
         let mut parts = self.skipped.clone();
         parts.extend(self.records.iter().map(|(offset, kind)| batch(*offset, *offset, *kind)));
-        parts.sort_by_key(|part| part.first_offset);
+        sort_by_key(&mut parts, |part| part.first_offset);
         let mut batches: Vec<AcknowledgementBatch> = Vec::new();
         for mut part in parts {
             let Some(last) = batches.last_mut() else {

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{Members, Target, exists, nothing, partitions};
-use crate::sorted::SortedMap;
+use crate::sorted::{SortedMap, sort_by, sort_by_key};
 use crate::types::{MemberId, TopicId, TopicPartition};
 
 /// How often the topics are gone through. Members with overlapping subscriptions need more than one round, and each
@@ -51,14 +51,17 @@ impl Balance {
         };
         let all = topics.iter().map(|(&topic, &count)| (topic, count, subscribers(topic)));
         let mut subscribed: Vec<_> = all.filter(|(_, _, subscribers)| !subscribers.is_empty()).collect();
-        subscribed.sort_by(|(topic, count, subscribers), (other, other_count, other_subscribers)| {
-            // Partitions per subscriber, compared as fractions.
-            let here = u64::from(*count) * other_subscribers.len() as u64;
-            let there = u64::from(*other_count) * subscribers.len() as u64;
-            Reverse(here)
-                .cmp(&Reverse(there))
-                .then((subscribers.len(), topic).cmp(&(other_subscribers.len(), other)))
-        });
+        sort_by(
+            &mut subscribed,
+            |(topic, count, subscribers), (other, other_count, other_subscribers)| {
+                // Partitions per subscriber, compared as fractions.
+                let here = u64::from(*count) * other_subscribers.len() as u64;
+                let there = u64::from(*other_count) * subscribers.len() as u64;
+                Reverse(here)
+                    .cmp(&Reverse(there))
+                    .then((subscribers.len(), topic).cmp(&(other_subscribers.len(), other)))
+            },
+        );
         let mut owners = SortedMap::new();
         let mut counts = Vec::new();
         for (at, member) in members.values().enumerate() {
@@ -145,7 +148,7 @@ impl Balance {
 /// A topic's subscribers at the start of its turn: by what they have, then by id.
 fn by_count(subscribers: &[usize], counts: &[usize]) -> Vec<usize> {
     let mut order = subscribers.to_vec();
-    order.sort_by_key(|&member| (counts[member], member));
+    sort_by_key(&mut order, |&member| (counts[member], member));
     order
 }
 

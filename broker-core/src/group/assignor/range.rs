@@ -3,13 +3,15 @@
 use alloc::vec::Vec;
 
 use super::{Members, Target, nothing, partitions};
-use crate::sorted::SortedMap;
+use crate::sorted::{SortedMap, sort_by_key};
 use crate::types::TopicId;
 
 pub(super) fn assign(members: &Members, topics: &SortedMap<TopicId, u32>) -> Target {
     let mut target = nothing(members);
     let mut sorted: Vec<_> = members.iter().collect();
-    sorted.sort_by_key(|(id, member)| (member.instance.is_none(), &member.instance, *id));
+    sort_by_key(&mut sorted, |(id, member)| {
+        (member.instance.is_none(), &member.instance, *id)
+    });
     for (&topic, &count) in topics {
         let subscribers: Vec<_> = sorted
             .iter()

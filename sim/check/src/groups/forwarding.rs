@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_core::sorted::sort_by_key;
 use broker_core::types::{NodeId, Offset};
 
 use super::skipping::{copy_topics, early_commit_clause};
@@ -60,7 +61,7 @@ impl Rule for Forwarding {
     fn finish(&mut self, scene: &mut Scene<'_>, model: &Model, _: &Finish<'_>) {
         let (sends, copies) = (&model.sends, &model.groups.copies);
         let mut stored: Vec<&Copied> = copies.all().filter(|copy| model.is_standing(copy.uid)).collect();
-        stored.sort_by_key(|copy| copy.at);
+        sort_by_key(&mut stored, |copy| copy.at);
         let mut attempts = BTreeMap::new();
         for copy in stored {
             let scene = &mut scene.earlier(copy.at);

@@ -3,7 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::millis;
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::types::{GroupId, NodeId};
 
 use super::outages::held_up_by;
@@ -85,7 +85,7 @@ impl Settling<'_> {
         }
         let mut waits = self.waits();
         waits.retain(|wait| !end.settled || wait.check == Check::L5);
-        waits.sort_by_key(layer);
+        sort_by_key(&mut waits, layer);
         let reasons = match &end.cut_off {
             Some(limit) => waits
                 .iter()
@@ -132,7 +132,7 @@ impl Settling<'_> {
     pub fn last_expiry(self, findings: &Findings) -> Option<SimTime> {
         let healed = self.model.external.healed?.time;
         let mut waits = self.waits();
-        waits.sort_by_key(layer);
+        sort_by_key(&mut waits, layer);
         let mut last = None;
         for (wait, reason) in waits.iter().zip(self.classify(&waits, false, findings)) {
             if matches!(reason, Reason::Overdue | Reason::Recent | Reason::NeedsTime(_)) {

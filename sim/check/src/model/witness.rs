@@ -8,7 +8,7 @@ use core::mem::{Discriminant, discriminant};
 use core::ops::Range;
 use std::collections::VecDeque;
 
-use broker_core::sorted::SortedSet;
+use broker_core::sorted::{SortedSet, sort_by_key};
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
@@ -352,7 +352,7 @@ impl Line {
 /// At most eight lines, the first ones, in the order in which they happened, each once.
 pub(crate) fn shown(mut lines: Vec<Line>) -> Vec<String> {
     lines.truncate(SHOWN);
-    lines.sort_by_key(|line| line.at);
+    sort_by_key(&mut lines, |line| line.at);
     lines.dedup();
     let text = |line: Line| format!("{} step {}: {}", line.at.time, line.at.step, line.text);
     lines.into_iter().map(text).collect()

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::types::{GroupId, Offset, TopicPartition};
 
 use super::{Duty, Fate, Matched, Service, judge};
@@ -186,7 +186,7 @@ impl<'a> Service for Worker<'a> {
             return Ruling::Violation;
         };
         let mut transactions: Vec<_> = outputs.iter().filter_map(|(attempt, _)| attempt.transaction).collect();
-        transactions.sort_by_key(|transaction| transaction.number);
+        sort_by_key(&mut transactions, |transaction| transaction.number);
         self.model
             .ruling_of_input(group.index, input.step.partition, input.step.offset, &transactions)
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::IsolationLevel;
 use broker_core::protocol::RecordBatch;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 use sim_schemas::Registry;
 
@@ -252,7 +252,7 @@ impl<'a> Observed<'a> {
             return Ruling::Violation;
         };
         let mut transactions: Vec<&Transaction> = outputs.iter().filter_map(|uid| model.transaction_of(*uid)).collect();
-        transactions.sort_by_key(|transaction| transaction.number);
+        sort_by_key(&mut transactions, |transaction| transaction.number);
         transactions.dedup_by_key(|transaction| transaction.number);
         let partition = model.partitions[input.partition].id;
         model.ruling_of_input(group.index, partition, input.offset, &transactions)

@@ -8,7 +8,7 @@ mod log;
 use core::ops::Range;
 
 use broker_core::config::IsolationLevel;
-use broker_core::sorted::{SortedMap, SortedSet};
+use broker_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicName, TopicPartition};
 use sim_history::steps::Steps;
 
@@ -115,7 +115,7 @@ impl<'a> View<'a> {
     pub fn open_sends(self) -> Vec<OpenSend<'a>> {
         let sends = &self.0.model.sends;
         let mut open = Vec::from_iter(sends.pending_sends(None).filter_map(|send| self.if_open(send)));
-        open.sort_by_key(|send| send.sent);
+        sort_by_key(&mut open, |send| send.sent);
         open
     }
 

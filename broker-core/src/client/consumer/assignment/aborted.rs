@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::protocol::{AbortedTransaction, RecordBatch};
-use crate::sorted::SortedSet;
+use crate::sorted::{SortedSet, sort_by_key};
 use crate::types::ProducerId;
 
 /// The aborted transactions that a broker listed for one partition. Every batch of that fetch passes it, in order.
@@ -18,7 +18,7 @@ pub(super) struct AbortedTransactions {
 
 impl AbortedTransactions {
     pub fn new(mut listed: Vec<AbortedTransaction>) -> AbortedTransactions {
-        listed.sort_by_key(|transaction| Reverse(transaction.first_offset));
+        sort_by_key(&mut listed, |transaction| Reverse(transaction.first_offset));
         AbortedTransactions {
             ahead: listed,
             open: SortedSet::new(),

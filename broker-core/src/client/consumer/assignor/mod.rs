@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 use crate::types::{AssignorName, GroupEpoch, GroupInstanceId, MemberId, PartitionIndex, TopicName};
 
 mod range;
@@ -76,7 +76,9 @@ fn nothing(members: &[AssignorMember]) -> Assignments {
 /// member id, so that the restart of a static member moves nothing (KIP-345).
 fn by_instance(members: &[AssignorMember]) -> Vec<&AssignorMember> {
     let mut sorted: Vec<_> = members.iter().collect();
-    sorted.sort_by_key(|member| (member.instance.is_none(), &member.instance, &member.id));
+    sort_by_key(&mut sorted, |member| {
+        (member.instance.is_none(), &member.instance, &member.id)
+    });
     sorted
 }
 

@@ -3,7 +3,7 @@
 use core::cmp::Reverse;
 use core::time::Duration;
 
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::types::NodeId;
 use reports::numbers::counted;
 use sim_history::disks::{ChangeKind, DiskEvent, FileChange, Undone};
@@ -131,7 +131,7 @@ impl Writer {
 /// Names the files that have lost the most.
 fn describe(undone: &[Undone]) -> String {
     let mut files = Vec::from_iter(undone);
-    files.sort_by_key(|file| Reverse(file.bytes));
+    sort_by_key(&mut files, |file| Reverse(file.bytes));
     let mut parts = Vec::from_iter(files.iter().take(NAMED_FILES).map(|file| {
         let later = match file.calls {
             0 | 1 => String::new(),

@@ -5,7 +5,7 @@ use core::ops::Range;
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
@@ -109,7 +109,7 @@ impl Handling {
                 stalls.push((*at, stall));
             }
         }
-        stalls.sort_by_key(|(_, stall)| (stall.is_wait, Reverse(stall.length)));
+        sort_by_key(&mut stalls, |(_, stall)| (stall.is_wait, Reverse(stall.length)));
         stalls
     }
 

@@ -3,7 +3,7 @@
 use core::ops::Range;
 use core::time::Duration;
 
-use broker_core::sorted::SortedSet;
+use broker_core::sorted::{SortedSet, sort_by_key};
 use broker_core::types::NodeId;
 
 use super::calls::{Call, Ending, Operation};
@@ -52,7 +52,7 @@ impl Routine {
             .any(|fault| fault.start <= failure.end && failure.start <= fault.end)
         {
             disturbed.extend([failure.start..failure.end + AFTERMATH, last_success..SimTime(u64::MAX)]);
-            disturbed.sort_by_key(|period| period.start);
+            sort_by_key(&mut disturbed, |period| period.start);
             let mut since = disturbed[0].end;
             for period in disturbed {
                 periods.push(since..period.start);

@@ -1,6 +1,6 @@
 //! Who owns each partition of a group, as the consumers themselves trace it.
 
-use broker_core::sorted::{IndexedMap, SortedMap};
+use broker_core::sorted::{IndexedMap, SortedMap, sort_by_key};
 use broker_core::trace::PartitionsAssigned;
 use broker_core::types::{MemberId, NodeId, TopicPartition};
 use smallvec::SmallVec;
@@ -61,7 +61,9 @@ impl Owners {
         for (partition, current) in self.owners.iter() {
             owners.extend(current.iter().map(|owner| (*partition, owner, end)));
         }
-        owners.sort_by_key(|(partition, owner, _)| (*partition, owner.node, owner.since));
+        sort_by_key(&mut owners, |(partition, owner, _)| {
+            (*partition, owner.node, owner.since)
+        });
         let mut tenures: Vec<Tenure> = Vec::new();
         for (partition, owner, removed) in owners {
             let node = owner.node;

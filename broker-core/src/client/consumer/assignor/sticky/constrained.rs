@@ -7,7 +7,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::{Assignments, Claims, NamedPartition, Outcome, partitions};
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{SortedMap, SortedSet, sort_by};
 use crate::types::{MemberId, TopicName};
 
 pub(super) fn assign(topics: &SortedMap<&TopicName, u32>, claims: &Claims) -> Outcome {
@@ -33,7 +33,9 @@ pub(super) fn assign(topics: &SortedMap<&TopicName, u32>, claims: &Claims) -> Ou
     for (member, owned) in &claims.owned {
         let mut own = owned.clone();
         // In this order partitions of one index stay together, which suits joins of topics.
-        own.sort_by(|(topic, index), (other_topic, other)| (index, topic).cmp(&(other, other_topic)));
+        sort_by(&mut own, |(topic, index), (other_topic, other)| {
+            (index, topic).cmp(&(other, other_topic))
+        });
         if own.len() < min_quota {
             below_min.push(member);
         } else if own.len() >= max_quota && larger > 0 {

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use super::{Assignments, AssignorMember, Claims, NamedPartition, partitions};
-use crate::sorted::{SortedMap, SortedSet};
+use crate::sorted::{SortedMap, SortedSet, sort_by_key};
 use crate::types::{MemberId, TopicName};
 
 pub(super) fn assign(members: &[AssignorMember], topics: &SortedMap<&TopicName, u32>, claims: &Claims) -> Assignments {
@@ -44,7 +44,7 @@ struct Balance {
 impl Balance {
     fn new(members: &[AssignorMember], topics: &SortedMap<&TopicName, u32>, claims: &Claims) -> Balance {
         let mut sorted: Vec<_> = members.iter().collect();
-        sorted.sort_by_key(|member| &member.id);
+        sort_by_key(&mut sorted, |member| &member.id);
         let subscribers_of = |topic: &TopicName| {
             let all = sorted.iter().enumerate();
             all.filter(|(_, member)| member.topics.contains(topic))
@@ -55,7 +55,7 @@ impl Balance {
             .iter()
             .map(|(&topic, &count)| (subscribers_of(topic), topic, count))
             .collect();
-        ordered.sort_by_key(|(subscribers, topic, _)| (subscribers.len(), *topic));
+        sort_by_key(&mut ordered, |(subscribers, topic, _)| (subscribers.len(), *topic));
 
         let index_of = |id: &MemberId| sorted.binary_search_by_key(&id, |member| &member.id).ok();
         let mut owner_of = SortedMap::new();
