@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use crate::sorted::sort;
 use crate::types::{GroupEpoch, PartitionIndex, TopicName};
 
 const SUBSCRIPTION_VERSION: i16 = 3;
@@ -74,7 +75,7 @@ impl Subscription {
     /// Its topics in order, each once.
     #[must_use]
     pub fn into_sorted_topics(mut self) -> Vec<TopicName> {
-        self.topics.sort_unstable();
+        sort(&mut self.topics);
         self.topics.dedup();
         self.topics
     }

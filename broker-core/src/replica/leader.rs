@@ -254,7 +254,7 @@ impl Leader {
         }
         let mut isr = self.isr.clone();
         isr.push(follower);
-        isr.sort();
+        isr.sort_unstable();
         Some(isr)
     }
 

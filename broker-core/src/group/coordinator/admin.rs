@@ -83,7 +83,7 @@ impl Shard {
             Some(_) => ErrorCode::None,
         };
         let mut wanted = request.partitions.clone();
-        wanted.sort_unstable();
+        wanted.sort();
         wanted.dedup();
         // Subscriptions are decoded for this, so it is done once per topic.
         let mut subscribed = SortedMap::new();

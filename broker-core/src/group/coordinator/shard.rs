@@ -1,7 +1,7 @@
 //! The coordinator of one partition of the offsets topic.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use core::ops::Range;
 use core::time::Duration;
@@ -43,7 +43,7 @@ pub(super) struct Shard {
     pub(super) groups: Groups,
     pub(super) offsets: Offsets,
     /// Invariant: no group of another type has one of these ids.
-    pub(super) share_groups: BTreeMap<GroupId, ShareGroup>,
+    pub(super) share_groups: SortedMap<GroupId, ShareGroup>,
     pub(super) share_sessions: Timers,
     /// The `client.id` of each member. Kafka stores it; here a new coordinator learns it from the next heartbeat.
     pub(super) clients: SortedMap<MemberId, ClientId>,
@@ -305,7 +305,7 @@ impl coordinator::Shard for Shard {
             log: StateLog::new(election, millis(linger_ms)),
             groups: Groups::new(host.config, host.quirks),
             offsets: Offsets::new(election.high_watermark),
-            share_groups: BTreeMap::new(),
+            share_groups: SortedMap::new(),
             share_sessions: Timers::default(),
             clients: SortedMap::new(),
             named: SortedSet::new(),

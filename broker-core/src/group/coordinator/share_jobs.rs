@@ -10,6 +10,7 @@ use crate::protocol::{
     DescribeShareGroupOffsetsResponse, ErrorCode, Response, SharePartitionOffset, ShareState,
 };
 use crate::share_state::{CallId, Found, Operation, Persister};
+use crate::sorted::SortedMap;
 use crate::types::{GroupId, TopicName, TopicPartition};
 
 /// Operations on the state of one group.
@@ -32,7 +33,7 @@ pub(super) enum Purpose {
     MeasureLag(ReplyTo, Vec<(TopicPartition, ShareState)>),
 }
 
-pub(super) type Outcomes = BTreeMap<TopicPartition, Result<Found, ErrorCode>>;
+pub(super) type Outcomes = SortedMap<TopicPartition, Result<Found, ErrorCode>>;
 
 impl Job {
     pub fn new(group: &GroupId, operations: Vec<(TopicPartition, Operation)>, purpose: Purpose) -> Job {
@@ -84,9 +85,9 @@ impl Job {
         ctx.out.respond(reply_to, response);
     }
 
-    fn start(&mut self, persister: &mut Persister, topics: &dyn Topics) -> BTreeMap<CallId, TopicPartition> {
+    fn start(&mut self, persister: &mut Persister, topics: &dyn Topics) -> SortedMap<CallId, TopicPartition> {
         let group = &self.group;
-        let mut calls = BTreeMap::new();
+        let mut calls = SortedMap::new();
         match &self.purpose {
             Purpose::Summarize(_, partitions) => {
                 for partition in partitions
@@ -120,7 +121,7 @@ pub(super) struct Jobs {
 
 struct Running {
     job: Job,
-    calls: BTreeMap<CallId, TopicPartition>,
+    calls: SortedMap<CallId, TopicPartition>,
     outcomes: Outcomes,
 }
 
@@ -138,8 +139,8 @@ impl Jobs {
         while let Some(mut job) = self.ready.pop_front() {
             let calls = job.start(persister, topics);
             let outcomes = Outcomes::new();
-            match calls.keys().next() {
-                Some(first) => self.running.insert(*first, Running { job, calls, outcomes }),
+            match calls.first_key_value() {
+                Some((&first, _)) => self.running.insert(first, Running { job, calls, outcomes }),
                 None => return Some((job, outcomes)),
             };
         }

@@ -141,7 +141,7 @@ impl Shard {
 
     /// Gives every member that was loaded a whole session.
     pub(super) fn start_share_sessions(&mut self, ctx: &Context<'_>, host: &Host<'_>) {
-        for (id, group) in &mut self.share_groups {
+        for (id, group) in self.share_groups.iter_mut() {
             group.partitions_since = Some(ctx.now);
             let config = ShareGroupConfig::of(host.config, host.topics.group_overrides(id));
             let end = ctx.now + millis(config.session_timeout_ms);

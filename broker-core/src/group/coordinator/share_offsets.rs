@@ -4,7 +4,7 @@
 //! coordinator records the result. So it always knows for which partitions there may be state.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::shard::{Host, Shard, Waiter};
@@ -19,6 +19,7 @@ use crate::protocol::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, ErrorCode,
 };
 use crate::share_state::Operation;
+use crate::sorted::SortedMap;
 use crate::types::{GroupId, StateEpoch, TopicId, TopicPartition};
 
 impl Shard {
@@ -32,7 +33,7 @@ impl Shard {
         let id = &request.group;
         let epoch = StateEpoch(empty(self.share_group_or(id, &ShareGroup::default())?)?.epoch().0);
         let mut stored = self.share_partitions(id);
-        let mut operations = BTreeMap::new();
+        let mut operations = SortedMap::new();
         let mut results = Vec::new();
         for (partition, offset) in request.partitions.iter().copied() {
             if by_name(host.topics, partition) == Some(partition) {
@@ -188,7 +189,7 @@ pub(super) fn finish(
     let failures = outcomes
         .iter()
         .filter_map(|(partition, outcome)| Some((*partition, *outcome.as_ref().err()?)));
-    let failures: BTreeMap<TopicPartition, ErrorCode> = failures.collect();
+    let failures: SortedMap<TopicPartition, ErrorCode> = failures.collect();
     // After any failure, the next heartbeat initializes all the partitions again.
     let end_initializing = |stored: &mut StoredSharePartitions| {
         stored
@@ -216,7 +217,7 @@ pub(super) fn finish(
         }
         Purpose::DeleteOffsets(reply_to, results) => {
             let shard = shard?;
-            let failed: BTreeMap<_, _> = failures
+            let failed: SortedMap<_, _> = failures
                 .iter()
                 .map(|(partition, error)| (partition.topic, *error))
                 .collect();

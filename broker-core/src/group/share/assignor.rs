@@ -2,15 +2,16 @@
 //!
 //! Where Kafka goes by the order of hash tables over random ids, this goes by the order of the ids.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use crate::sorted::{SortedMap, SortedSet};
 use crate::types::{TopicId, TopicPartition};
 
 pub(super) const NAME: &str = "simple";
 
 pub(super) struct Subscriber<'a> {
-    pub topics: BTreeSet<TopicId>,
+    pub topics: SortedSet<TopicId>,
     /// Its part of the previous target assignment.
     pub previous: &'a [TopicPartition],
 }
@@ -32,13 +33,13 @@ pub(super) fn assign(members: &[Subscriber<'_>], partitions: &[TopicPartition]) 
     targets
 }
 
-fn balance(previous: &[&[TopicPartition]], pool: &[TopicPartition]) -> Vec<BTreeSet<TopicPartition>> {
+fn balance(previous: &[&[TopicPartition]], pool: &[TopicPartition]) -> Vec<SortedSet<TopicPartition>> {
     let members = previous.len();
     let sharing = members.div_ceil(pool.len());
     let total = sharing * pool.len();
     let quota = |member: usize| (total * (member + 1)).div_ceil(members) - (total * member).div_ceil(members);
-    let mut vacancies: BTreeMap<TopicPartition, usize> = pool.iter().map(|partition| (*partition, sharing)).collect();
-    let mut shares = alloc::vec![BTreeSet::new(); members];
+    let mut vacancies: SortedMap<TopicPartition, usize> = pool.iter().map(|partition| (*partition, sharing)).collect();
+    let mut shares = alloc::vec![SortedSet::new(); members];
     for (member, share) in shares.iter_mut().enumerate() {
         for partition in previous[member] {
             if share.len() < quota(member)
@@ -102,7 +103,7 @@ mod tests {
                 targets.rotate_right(1);
                 targets = reassign(&targets, count);
                 assert!(targets.iter().all(|target| !target.is_empty()), "{targets:?}");
-                assert_eq!(BTreeSet::from_iter(targets.concat()).len(), count, "{targets:?}");
+                assert_eq!(SortedSet::from_iter(targets.concat()).len(), count, "{targets:?}");
                 assert_eq!(reassign(&targets, count), targets, "nothing moves without a reason");
             }
         }

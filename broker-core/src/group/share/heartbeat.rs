@@ -1,6 +1,5 @@
 //! What a heartbeat, or the end of a membership, changes in a share group.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::ShareGroup;
@@ -11,6 +10,7 @@ use crate::group::share_records::{ShareGroupRecord, StoredShareAssignment, Store
 use crate::machine::Instant;
 use crate::protocol::{ErrorCode, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use crate::share_state::Operation;
+use crate::sorted::{SortedMap, SortedSet, sort};
 use crate::trace::ShareMemberChanged;
 use crate::types::{ClientId, GroupEpoch, MemberId, Offset, StateEpoch, Timestamp, TopicId, TopicPartition};
 
@@ -35,7 +35,7 @@ pub(in crate::group) struct Accepted {
     pub initializations: Vec<(TopicPartition, Operation)>,
 }
 
-type Members<'a> = BTreeMap<&'a MemberId, &'a StoredShareMember>;
+type Members<'a> = SortedMap<&'a MemberId, &'a StoredShareMember>;
 
 /// What any broker refuses, whether it coordinates the group or not.
 pub(in crate::group) fn check_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<(), ErrorCode> {
@@ -166,7 +166,7 @@ impl ShareGroup {
     }
 
     fn has_assigned(&self, partitions: &[TopicPartition]) -> bool {
-        let assigned: BTreeSet<&TopicPartition> = self.targets.values().flatten().collect();
+        let assigned: SortedSet<&TopicPartition> = self.targets.values().flatten().collect();
         partitions.iter().all(|partition| assigned.contains(partition))
     }
 
@@ -182,7 +182,7 @@ impl ShareGroup {
         members: &Members<'_>,
         partitions: &[TopicPartition],
         topics: &dyn Topics,
-    ) -> BTreeMap<MemberId, Vec<TopicPartition>> {
+    ) -> SortedMap<MemberId, Vec<TopicPartition>> {
         let subscribers = members.iter().map(|(id, member)| Subscriber {
             topics: topic_ids(member, topics),
             previous: self.targets.get(id).map_or(&[], Vec::as_slice),
@@ -209,7 +209,7 @@ impl ShareGroup {
             return Vec::new();
         }
         let mut stored = self.partitions.clone().unwrap_or_default();
-        let known: BTreeSet<TopicId> = stored.known().map(|partition| partition.topic).collect();
+        let known: SortedSet<TopicId> = stored.known().map(|partition| partition.topic).collect();
         let mut operations = Vec::new();
         for partition in partitions {
             stored.begin_initializing(partition);
@@ -228,9 +228,9 @@ fn subscribed_topics<'a>(
     members: impl Iterator<Item = &'a StoredShareMember>,
     topics: &dyn Topics,
 ) -> Vec<(TopicId, u32)> {
-    let names: BTreeSet<_> = members.flat_map(|member| &member.topics).collect();
+    let names: SortedSet<_> = members.flat_map(|member| &member.topics).collect();
     let mut subscribed: Vec<_> = names.into_iter().filter_map(|name| topics.topic(name)).collect();
-    subscribed.sort_unstable();
+    sort(&mut subscribed);
     subscribed
 }
 
@@ -240,7 +240,7 @@ fn partitions_of(topics: &[(TopicId, u32)]) -> impl Iterator<Item = TopicPartiti
         .flat_map(|(topic, count)| (0..*count as i32).map(|index| TopicPartition::new(*topic, index)))
 }
 
-fn topic_ids(member: &StoredShareMember, topics: &dyn Topics) -> BTreeSet<TopicId> {
+fn topic_ids(member: &StoredShareMember, topics: &dyn Topics) -> SortedSet<TopicId> {
     member
         .topics
         .iter()

@@ -6,12 +6,12 @@
 mod assignor;
 mod heartbeat;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::share_records::{ShareGroupRecord, StoredShareAssignment, StoredShareMember, StoredSharePartitions};
 use crate::machine::Instant;
 use crate::protocol::{GroupDescription, MemberDescription, MemberDetails};
+use crate::sorted::SortedMap;
 use crate::trace::GroupState;
 use crate::types::{GroupEpoch, GroupId, MemberId, Timestamp, TopicId, TopicPartition};
 
@@ -24,10 +24,10 @@ const FIRST_EPOCH: GroupEpoch = GroupEpoch(1);
 #[derive(Default, PartialEq)]
 pub(super) struct ShareGroup {
     epoch: Option<(GroupEpoch, Vec<(TopicId, u32)>)>,
-    members: BTreeMap<MemberId, StoredShareMember>,
+    members: SortedMap<MemberId, StoredShareMember>,
     target_epoch: Option<(GroupEpoch, Option<Timestamp>)>,
-    targets: BTreeMap<MemberId, Vec<TopicPartition>>,
-    assignments: BTreeMap<MemberId, StoredShareAssignment>,
+    targets: SortedMap<MemberId, Vec<TopicPartition>>,
+    assignments: SortedMap<MemberId, StoredShareAssignment>,
     partitions: Option<StoredSharePartitions>,
     /// When `partitions` was written or loaded. Initializations that have not ended are repeated some time after that.
     pub partitions_since: Option<Instant>,
@@ -35,7 +35,7 @@ pub(super) struct ShareGroup {
 
 impl ShareGroup {
     pub fn replay(&mut self, record: ShareGroupRecord) {
-        fn set<T>(map: &mut BTreeMap<MemberId, T>, member: MemberId, value: Option<T>) {
+        fn set<T>(map: &mut SortedMap<MemberId, T>, member: MemberId, value: Option<T>) {
             match value {
                 Some(value) => map.insert(member, value),
                 None => map.remove(&member),

@@ -2,11 +2,9 @@
 
 mod needs;
 
-use std::collections::BTreeSet;
-
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ApiKey, ErrorCode};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{AccessDecided, Event};
 use broker_core::types::acl::{Acl, INTERNAL_USER, Operation, PatternType, Permission};
 use broker_core::types::{NodeId, Offset};
@@ -30,7 +28,7 @@ pub(crate) struct AccessDecisions {
     /// By connection: what the server had applied when each open request was sent, and what that needs.
     open: SortedMap<(usize, RequestId), (Offset, Vec<Need>)>,
     /// They are judged at the next tick, since the checks may see a response before the grant that preceded it.
-    served: BTreeSet<Served>,
+    served: SortedSet<Served>,
 }
 
 /// What the current process of a node knows.

@@ -1,7 +1,7 @@
 //! What the wire shows of why a program has stalled or crashed.
 
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
-use broker_core::sorted::SortedMap;
+use broker_core::sorted::{SortedMap, sort};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Environment, Uid};
@@ -75,7 +75,7 @@ impl Causes {
             Line { at, text }
         });
         let mut errors: Vec<Line> = errors.collect();
-        errors.sort_unstable();
+        sort(&mut errors);
         gone.chain(errors.into_iter().rev().take(3)).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! What a leader tells `read_committed` consumers follows from the transactions in its log: X6, R2 and R14.
 
 use broker_core::protocol::{IsolationLevel, OffsetSpec};
+use broker_core::sorted::sort;
 use broker_core::trace::{Event, FetchServed, StableRead};
 use broker_core::types::{Offset, TopicPartition};
 
@@ -139,7 +140,7 @@ fn flaw(leader: ReplicaRef<'_>, fact: &FetchServed, read: &StableRead) -> Option
         ));
     }
     let mut listed = read.aborted.clone();
-    listed.sort_unstable();
+    sort(&mut listed);
     for batch in batches {
         let mut records = ledger.records.between(batch.base, batch.next);
         let Some(producer) = batch.producer() else { continue };

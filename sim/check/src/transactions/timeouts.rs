@@ -1,6 +1,7 @@
 //! timed-out-txn: an application ends its transactions within `transaction.timeout.ms`, unless a fault holds it up.
 
 use broker_core::config::millis;
+use broker_core::sorted::sort_by_key;
 use broker_core::trace::TransactionCause;
 use reports::numbers::counted;
 
@@ -30,7 +31,9 @@ impl Rule for SlowTransactions {
             expired.extend(aborts.filter_map(|abort| Some((left_open(scene, model, id, abort)?, abort))));
         }
         // A producer may take a new id for each transaction, so they are counted by node.
-        expired.sort_unstable_by_key(|(transaction, abort)| (transaction.node, transaction.number, abort.at));
+        sort_by_key(&mut expired, |(transaction, abort)| {
+            (transaction.node, transaction.number, abort.at)
+        });
         expired.dedup_by_key(|(transaction, _)| transaction.number);
         for expired in expired.chunk_by(|(one, _), (next, _)| one.node == next.node) {
             report(scene, model, expired);

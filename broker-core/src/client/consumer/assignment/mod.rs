@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::ConsumerRecords;
 use crate::protocol::{AbortedTransaction, ErrorCode, FetchPartitionResponse, RecordBatch};
-use crate::sorted::{IndexedMap, SortedMap, SortedSet};
+use crate::sorted::{IndexedMap, SortedMap, SortedSet, sort_by_key};
 use crate::types::{LeaderEpoch, NodeId, PartitionIndex, TopicName, TopicPartition};
 
 mod aborted;
@@ -64,9 +64,7 @@ impl Assignment {
             }
         }
         let partitions = &self.partitions;
-        self.ready
-            .make_contiguous()
-            .sort_by_key(|place| partitions[*place].served);
+        sort_by_key(self.ready.make_contiguous(), |place| partitions[*place].served);
     }
 
     /// None any more. What they were.

@@ -1,7 +1,7 @@
 //! The members of consumer groups, and what they have been told to own.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
 use broker_core::protocol::{Request, Response};
@@ -17,7 +17,7 @@ use crate::model::Scene;
 pub(crate) struct Members {
     members: SortedMap<GroupId, SortedMap<MemberId, Member>>,
     /// The members that a coordinator has removed: when, their node, and their partitions.
-    removed: BTreeMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
+    removed: SortedMap<(GroupId, MemberId), (At, NodeId, Vec<TopicPartition>)>,
     /// The groups that each node has joined and not left, each with the run of its process that last joined.
     pub joined: SortedMap<(NodeId, GroupId), usize>,
     /// When each node asked to leave a group.
