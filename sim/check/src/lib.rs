@@ -214,14 +214,14 @@ impl Checks {
         nodes.disturbances.brokers.clone_from(&contract.brokers);
         nodes.wall_clock = contract.wall_clock;
         if contract.is_from_wire {
-            rules.retain(|rule| rule.evidence <= Tier::Brokers);
+            rules.retain(&|rule| rule.evidence <= Tier::Brokers);
         }
         if contract.has_real_brokers {
-            rules.retain(|rule| real_brokers::RULES.iter().any(|(name, _)| *name == rule.name));
+            rules.retain(&|rule| real_brokers::RULES.iter().any(|(name, _)| *name == rule.name));
         }
         let mut policy = contract.policy.clone();
         policy.has_programs = contract.has_user_programs || !contract.real_clients.is_empty();
-        rules.retain(|rule| rule.kind != RuleKind::Timer || policy.needs_timers());
+        rules.retain(&|rule| rule.kind != RuleKind::Timer || policy.needs_timers());
         Checks {
             model: Model::new(contract),
             nodes,
@@ -265,7 +265,7 @@ impl Checks {
     /// Switches off the [`RULES`] for which `keep` returns false. Call it before the first event.
     #[must_use]
     pub fn with_rules(mut self, keep: impl Fn(RuleInfo) -> bool) -> Checks {
-        self.rules.retain(keep);
+        self.rules.retain(&keep);
         self
     }
 

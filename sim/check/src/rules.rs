@@ -46,11 +46,14 @@ macro_rules! rules {
             }
 
             /// Switches off the rules for which `keep` returns false.
-            pub fn retain(&mut self, keep: impl Fn(RuleInfo) -> bool) {
+            ///
+            /// It is not generic, because its body is repeated for every rule, and each caller would get a copy.
+            pub fn retain(&mut self, keep: &dyn Fn(RuleInfo) -> bool) {
+                let keeps_any = |names: &[&'static str], kind, evidence| {
+                    names.iter().any(|&name| keep(RuleInfo { name, kind, evidence }))
+                };
                 $(
-                    let names = [stringify!($name), $(stringify!($merged),)*];
-                    let info = |name| RuleInfo { name, kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE };
-                    if !names.into_iter().map(info).any(&keep) {
+                    if !keeps_any(&[stringify!($name), $(stringify!($merged),)*], RuleKind::$kind, <$rule>::EVIDENCE) {
                         self.$name = None;
                     }
                 )*
