@@ -1,5 +1,6 @@
 //! Topic configs as administrators set them: by key, as text.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,7 +8,6 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::{Difference, KafkaVersion, MAX_ARRAY_BYTES, TopicConfig};
-use crate::sorted::SortedSet;
 
 /// Topic configs of Kafka 4.1 that are only stored as text, with their defaults. None has an effect here, except the
 /// lists of [throttled replicas](super::ThrottledReplicas).
@@ -202,7 +202,7 @@ impl TopicSettings {
                 .parse::<i64>()
                 .is_ok_and(|value| (key, value) != ("compression.gzip.level", 0)),
             None if key == "cleanup.policy" => {
-                let policy = Vec::from_iter(SortedSet::from_iter(items())).join(",");
+                let policy = Vec::from_iter(BTreeSet::from_iter(items())).join(",");
                 (text.is_empty() || items().all(|item| ["compact", "delete"].contains(&item)))
                     && self.config.parse_setting(key, &policy).is_some()
             }
@@ -235,10 +235,10 @@ impl TopicSettings {
             None => Vec::new(),
         };
         if is_added {
-            let mut known: SortedSet<&str> = list.iter().copied().collect();
+            let mut known: BTreeSet<&str> = list.iter().copied().collect();
             list.extend(items.split(',').filter(|item| known.insert(item)));
         } else {
-            let mut items: SortedSet<&str> = items.split(',').collect();
+            let mut items: BTreeSet<&str> = items.split(',').collect();
             list.retain(|known| !items.remove(known));
         }
         list.join(",")

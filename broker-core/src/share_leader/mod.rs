@@ -17,6 +17,7 @@ mod requests;
 mod sessions;
 mod state;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::config::{BrokerConfig, ShareGroupConfig};
@@ -54,7 +55,7 @@ pub(crate) struct ShareLeader {
     /// The connections that have closed, and have no request in progress.
     closed: Vec<ConnectionId>,
     /// There may be one for each record in flight.
-    calls: SortedMap<CallId, Call>,
+    calls: BTreeMap<CallId, Call>,
     resets: SortedMap<ReadId, Reset>,
     readings: SortedMap<ReadId, Reading>,
     pub dead_letters: DeadLetters,
@@ -83,7 +84,7 @@ impl ShareLeader {
             fetch_timers: SortedSet::new(),
             woken: SortedSet::new(),
             closed: Vec::new(),
-            calls: SortedMap::new(),
+            calls: BTreeMap::new(),
             resets: SortedMap::new(),
             readings: SortedMap::new(),
             dead_letters: DeadLetters::new(broker, config),

@@ -1,5 +1,6 @@
 //! What a heartbeat, or the end of a membership, changes in a share group.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::ShareGroup;
@@ -166,7 +167,7 @@ impl ShareGroup {
     }
 
     fn has_assigned(&self, partitions: &[TopicPartition]) -> bool {
-        let assigned: SortedSet<&TopicPartition> = self.targets.values().flatten().collect();
+        let assigned: BTreeSet<&TopicPartition> = self.targets.values().flatten().collect();
         partitions.iter().all(|partition| assigned.contains(partition))
     }
 
