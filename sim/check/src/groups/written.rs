@@ -8,8 +8,8 @@ use broker_core::protocol::RecordBatch;
 use broker_core::types::Offset;
 use bytes::Bytes;
 
-/// The number of batches that are compressed together.
-const BLOCK_BATCHES: usize = 2_048;
+/// About this many bytes are compressed together. They are still in the processor's cache then.
+const BLOCK_BYTES: usize = 256 << 10;
 const ZSTD_LEVEL: i32 = 1;
 
 /// By base offset and CRC, since each leader epoch may put another batch at an offset.
@@ -18,7 +18,10 @@ type Batches = BTreeMap<(Offset, u32), RecordBatch>;
 #[derive(Default)]
 pub(super) struct Written {
     blocks: Vec<Block>,
-    recent: Batches,
+    /// The batches after the last block, one after the other.
+    recent: Vec<u8>,
+    /// The lowest and the highest base offset among those.
+    recent_offsets: Option<(Offset, Offset)>,
 }
 
 struct Block {
@@ -29,54 +32,58 @@ struct Block {
 
 /// Looks batches up. That is fast if their offsets ascend.
 pub(super) struct Reader<'a> {
-    written: &'a Written,
+    blocks: &'a [Block],
+    recent: Batches,
     open_block: Batches,
 }
 
 impl Written {
     pub fn insert(&mut self, batch: &RecordBatch) {
-        self.recent.insert((batch.base_offset(), batch.crc()), batch.clone());
-        if self.recent.len() == BLOCK_BATCHES {
-            let batches = Vec::from_iter(core::mem::take(&mut self.recent).into_values());
-            let joined = Vec::from_iter(batches.iter().map(|batch| &batch.bytes()[..])).concat();
-            self.blocks.push(Block {
-                base_offsets: batches[0].base_offset()..=batches[BLOCK_BATCHES - 1].base_offset(),
-                compressed: zstd::bulk::compress(&joined, ZSTD_LEVEL).expect("it is a level")[..].into(),
-                len: joined.len(),
-            });
+        let offset = batch.base_offset();
+        let (lowest, highest) = self.recent_offsets.take().unwrap_or((offset, offset));
+        let (lowest, highest) = (lowest.min(offset), highest.max(offset));
+        self.recent.extend_from_slice(batch.bytes());
+        if self.recent.len() < BLOCK_BYTES {
+            self.recent_offsets = Some((lowest, highest));
+            return;
         }
+        self.blocks.push(Block {
+            base_offsets: lowest..=highest,
+            compressed: zstd::bulk::compress(&self.recent, ZSTD_LEVEL).expect("it is a level")[..].into(),
+            len: self.recent.len(),
+        });
+        self.recent.clear();
     }
 
     pub fn reader(&self) -> Reader<'_> {
         Reader {
-            written: self,
+            blocks: &self.blocks,
+            recent: parse(self.recent.clone()),
             open_block: Batches::new(),
         }
     }
 }
 
-impl Block {
-    fn batches(&self) -> Batches {
-        let joined = zstd::bulk::decompress(&self.compressed, self.len);
-        let mut rest = Bytes::from(joined.expect("it was compressed here"));
-        let mut batches = Batches::new();
-        while let Ok(batch) = RecordBatch::parse(&rest) {
-            rest = rest.slice(batch.bytes().len()..);
-            batches.insert((batch.base_offset(), batch.crc()), batch);
-        }
-        batches
+fn parse(joined: Vec<u8>) -> Batches {
+    let mut rest = Bytes::from(joined);
+    let mut batches = Batches::new();
+    while let Ok(batch) = RecordBatch::parse(&rest) {
+        rest = rest.slice(batch.bytes().len()..);
+        batches.insert((batch.base_offset(), batch.crc()), batch);
     }
+    batches
 }
 
 impl Reader<'_> {
     pub fn get(&mut self, base_offset: Offset, crc: u32) -> Option<RecordBatch> {
         let key = (base_offset, crc);
-        if let Some(batch) = self.open_block.get(&key).or_else(|| self.written.recent.get(&key)) {
+        if let Some(batch) = self.open_block.get(&key).or_else(|| self.recent.get(&key)) {
             return Some(batch.clone());
         }
-        for block in &self.written.blocks {
+        for block in self.blocks {
             if block.base_offsets.contains(&base_offset) {
-                self.open_block = block.batches();
+                let joined = zstd::bulk::decompress(&block.compressed, block.len);
+                self.open_block = parse(joined.expect("it was compressed here"));
                 if let Some(batch) = self.open_block.get(&key) {
                     return Some(batch.clone());
                 }
@@ -100,13 +107,14 @@ mod tests {
             builder.push(Timestamp(offset), None, Some(&epoch.to_be_bytes()), &[]);
             builder.build().stamped(Offset(offset), LeaderEpoch(epoch))
         };
-        let first_leader = (0..3_000).map(|offset| batch(0, offset));
-        let batches = Vec::from_iter(first_leader.chain((2_000..4_000).map(|offset| batch(1, offset))));
+        let first_leader = (0..6_000).map(|offset| batch(0, offset));
+        let batches = Vec::from_iter(first_leader.chain((4_000..8_000).map(|offset| batch(1, offset))));
         let mut written = Written::default();
         for batch in &batches {
             written.insert(batch);
         }
         assert_eq!(written.blocks.len(), 2);
+        assert!(!written.recent.is_empty());
         let mut reader = written.reader();
         for batch in &batches {
             assert_eq!(reader.get(batch.base_offset(), batch.crc()).as_ref(), Some(batch));
