@@ -130,6 +130,8 @@ pub struct Checks {
     sightings: Sightings,
     output: Vec<Printed>,
     now: At,
+    /// The offset commit whose facts are arriving.
+    commit: Option<model::groups::commit::Commit>,
     /// When the last silence of the programs began in which a certain loss was looked for.
     examined_silence: Option<At>,
     over_budget: Option<String>,
@@ -237,6 +239,7 @@ impl Checks {
             },
             output: Vec::new(),
             now: At::default(),
+            commit: None,
             examined_silence: None,
             over_budget: None,
         }

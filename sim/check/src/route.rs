@@ -1,9 +1,9 @@
 //! Hands facts and entries to the model and the rules.
 //!
-//! Events that occur for every batch or record only reach their own hooks, which keeps their code path short. The rules see
+//! Events that occur for every batch, record or committed offset only reach their own hooks, which keeps their code path short. The rules see
 //! a group's event before the model applies it, so that they can compare it with the state before.
 
-use broker_core::trace::Event;
+use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::NodeId;
 
 use crate::Checks;
@@ -38,20 +38,33 @@ impl Checks {
                     self.counter.topics.failures.batch_failed(&self.model, node, fact);
                 }
             }
-            // There is one for each partition of each commit.
-            Event::OffsetCommitted(fact) if !self.model.contract.is_from_wire => {
-                self.rules.before_fact(scene, &self.model, event);
-                self.model.track_position(scene, event);
-                let group = self.model.groups.index(&fact.group);
-                self.route_group_fact(at, node, group, event);
-                self.rules.fact(&mut scene!(self, at, node), &self.model, event);
-            }
+            Event::OffsetCommitted(fact) if !self.model.contract.is_from_wire => self.route_commit(at, node, fact),
             _ => self.route_other_fact(at, node, event),
         }
     }
 
+    /// One partition of an offset commit.
+    #[inline(never)]
+    fn route_commit(&mut self, at: At, node: NodeId, fact: &OffsetCommitted) {
+        let commit = match &self.commit {
+            Some(commit) if commit.includes(at, node, fact) => commit,
+            _ => {
+                let group = self.model.groups.index(&fact.group);
+                self.settle_group(at, group, at.step);
+                let commit = self.model.begin_commit(&scene!(self, at, node), group, fact);
+                self.commit.insert(commit)
+            }
+        };
+        let (scene, model) = (&mut scene!(self, at, node), &mut self.model);
+        model.observe_commit(scene, commit, fact);
+        let group = &model.groups.list()[commit.group];
+        self.rules.offset_committed(scene, model, group, commit, fact);
+        model.apply_commit(scene, commit, fact);
+    }
+
     #[inline(never)]
     fn route_other_fact(&mut self, at: At, node: NodeId, event: &Event) {
+        self.commit = None;
         self.model.note_throttling(&mut self.nodes.disturbances, at.time, event);
         let scene = &mut scene!(self, at, node);
         self.rules.before_fact(scene, &self.model, event);

@@ -4,7 +4,7 @@
 pub(crate) use core::ops::Range;
 
 pub(crate) use broker_core::protocol::{EndTxnMarker, RecordBatch, Request, Response};
-pub(crate) use broker_core::trace::{BatchCompleted, BatchSent, FetchServed, PositionReset};
+pub(crate) use broker_core::trace::{BatchCompleted, BatchSent, FetchServed, OffsetCommitted, PositionReset};
 pub(crate) use broker_core::trace::{
     BrokerChanged, Event, LogStartRaised, LogState, MetadataApplied, ProduceAnswered, SegmentCleaned, VoteStored,
 };
@@ -18,6 +18,7 @@ pub(crate) use crate::contract::Contract;
 pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
 pub(crate) use crate::history::{Entry, Link, Neglect, ShareEvent, Traffic};
 pub(crate) use crate::model::groups::Group;
+pub(crate) use crate::model::groups::commit::Commit;
 pub(crate) use crate::model::groups::coordinators::Term;
 pub(crate) use crate::model::groups::sessions::GroupExchange;
 pub(crate) use crate::model::placement::PlacedBatch;
@@ -75,7 +76,7 @@ macro_rules! hooks {
 hooks! {
     /// The same as `fact`, before the model reflects it.
     fn before_fact(model: &Model, event: &Event);
-    /// A node traced a fact. Those that occur for every batch only go to their own hooks (see `route_fact`).
+    /// A node traced a fact. Those that occur for every batch or commit only go to their own hooks (see `route_fact`).
     fn fact(model: &Model, event: &Event);
     /// The same as `entry`, before the model reflects it.
     fn before_entry(model: &Model, entry: &Entry);
@@ -143,7 +144,9 @@ hooks! {
     fn metadata_diverged(quorum: &Quorum, offset: Offset);
 
     // The model does not reflect these events yet.
-    /// A coordinator or a member traced a fact about a group. `term` is `None` unless the node coordinates the group.
+    /// A coordinator accepted the offset of one partition, outside of a transaction.
+    fn offset_committed(model: &Model, group: &Group, commit: &Commit, fact: &OffsetCommitted);
+    /// A coordinator or a member traced another fact about a group. `term` is `None` unless the node coordinates the group.
     fn group_fact(model: &Model, group: &Group, term: Option<Term>, event: &Event);
     fn position_reset(model: &Model, fact: &PositionReset);
     fn process_begun(model: &Model, group: &Group, processing: &Processing);

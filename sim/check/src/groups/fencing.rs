@@ -7,9 +7,10 @@ use broker_core::types::{NodeId, TopicId};
 
 use super::after_state_loss;
 use crate::kafka::Change;
+use crate::model::groups::Group;
+use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
-use crate::model::groups::{Group, request_of};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Count, Ruling};
@@ -19,6 +20,20 @@ use crate::words;
 pub(crate) struct GroupFencing {
     /// The deleted topics that each run of a node has learned of.
     deleted: SortedSet<(NodeId, usize, TopicId)>,
+}
+
+impl GroupFencing {
+    #[inline]
+    fn check_topic(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
+        if !self.deleted.is_empty()
+            && (self.deleted).contains(&(scene.node, scene.nodes.life(scene.node), fact.partition.topic))
+        {
+            let shape = "a commit was accepted for a deleted topic";
+            scene.violation(Check::G3, shape, &group.notes, || {
+                format!("{}, whose topic is deleted", accepted(model, fact))
+            });
+        }
+    }
 }
 
 impl Rule for GroupFencing {
@@ -32,18 +47,24 @@ impl Rule for GroupFencing {
         }
     }
 
+    #[inline]
+    fn offset_committed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        commit: &Commit,
+        fact: &OffsetCommitted,
+    ) {
+        self.check_topic(scene, model, group, fact);
+        if commit.is_by_newest_coordinator() && !commit.is_from_current_member {
+            commit_accepted(scene, model, group, fact);
+        }
+    }
+
     fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, term: Option<Term>, event: &Event) {
-        if let Some(fact) = request_of(event)
-            && self
-                .deleted
-                .contains(&(scene.node, scene.nodes.life(scene.node), fact.partition.topic))
-        {
-            scene.violation(
-                Check::G3,
-                "a commit was accepted for a deleted topic",
-                &group.notes,
-                || format!("{}, whose topic is deleted", accepted(model, fact)),
-            );
+        if let Event::TxnOffsetCommitted(fact) = event {
+            self.check_topic(scene, model, group, &fact.commit);
         }
         // A deposed coordinator cannot get anything committed.
         if !term.is_some_and(|term| term.is_newest) {
@@ -53,7 +74,6 @@ impl Rule for GroupFencing {
         match event {
             Event::HeartbeatTaken(fact) => heartbeat_accepted(scene, group, fact),
             Event::HeartbeatRefused(fact) if !may_be_downgraded => heartbeat_rejected(scene, group, fact),
-            Event::OffsetCommitted(fact) => commit_accepted(scene, model, group, fact),
             // Producers from before KIP-447 name no member.
             Event::TxnOffsetCommitted(fact) if fact.commit.member.is_some() => {
                 commit_accepted(scene, model, group, &fact.commit)

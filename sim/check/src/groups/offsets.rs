@@ -5,16 +5,17 @@ use core::time::Duration;
 use broker_core::config::millis;
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
-use broker_core::trace::{Event, OffsetsFetched};
+use broker_core::trace::{Event, OffsetCommitted, OffsetsFetched};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use super::{after_state_loss, fencing, show_offset};
 use crate::deadline::slack;
 use crate::history::{At, CommitEnded, SimTime};
 use crate::kafka::Change;
+use crate::model::groups::Group;
+use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::offsets::OffsetCommit;
-use crate::model::groups::{Group, request_of};
 use crate::model::wire::Exchange;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
@@ -168,19 +169,21 @@ impl Rule for CommittedOffsets {
         }
     }
 
+    #[inline]
+    fn offset_committed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        _: &Commit,
+        fact: &OffsetCommitted,
+    ) {
+        check_requested(scene, model, group, fact);
+    }
+
     fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
-        if let Some(fact) = request_of(event)
-            && !model.groups.is_reset(fact)
-            && !model
-                .namesakes(fact.partition)
-                .any(|of| group.offsets.may_be_requested(of, fact.offset))
-        {
-            scene.violation(
-                Check::G3,
-                "an offset was stored that nobody had committed",
-                &group.notes,
-                || format!("{}, which no consumer had requested", fencing::accepted(model, fact)),
-            );
+        if let Event::TxnOffsetCommitted(fact) = event {
+            check_requested(scene, model, group, &fact.commit);
         }
     }
 
@@ -209,6 +212,16 @@ impl Rule for CommittedOffsets {
                 });
             }
         }
+    }
+}
+
+fn check_requested(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
+    let mut namesakes = model.namesakes(fact.partition);
+    if !model.groups.is_reset(fact) && !namesakes.any(|of| group.offsets.may_be_requested(of, fact.offset)) {
+        let shape = "an offset was stored that nobody had committed";
+        scene.violation(Check::G3, shape, &group.notes, || {
+            format!("{}, which no consumer had requested", fencing::accepted(model, fact))
+        });
     }
 }
 
@@ -316,12 +329,24 @@ impl Rule for DeletedTopicOffsets {
         }
     }
 
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
-        match event {
-            Event::OffsetDeleted(fact) => _ = self.owed.remove(&(group.index, fact.partition)),
-            // Handing an offset on to a recreated topic deletes it too.
-            Event::OffsetCommitted(fact) if group.inherited(model, fact).is_some() => self.tick(scene, model, &[], &[]),
-            _ => {}
+    #[inline]
+    fn offset_committed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        _: &Commit,
+        fact: &OffsetCommitted,
+    ) {
+        // Handing an offset on to a recreated topic deletes it too.
+        if group.inherited(model, fact).is_some() {
+            self.tick(scene, model, &[], &[]);
+        }
+    }
+
+    fn group_fact(&mut self, _: &mut Scene<'_>, _: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        if let Event::OffsetDeleted(fact) = event {
+            self.owed.remove(&(group.index, fact.partition));
         }
     }
 

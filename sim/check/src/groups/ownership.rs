@@ -9,9 +9,10 @@ use broker_core::types::{GroupEpoch, NodeId, TopicPartition};
 
 use super::{after_state_loss, fencing};
 use crate::history::{Entry, Environment, PolledRecord, SimTime, What};
+use crate::model::groups::Group;
+use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::owners::Owner;
-use crate::model::groups::{Group, request_of};
 use crate::model::reads::Poll;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Extent, Harm, Model, Scene};
@@ -128,11 +129,25 @@ impl Rule for Ownership {
                     }
                 }
             }
-            _ => {
-                if let Some(fact) = request_of(event).filter(|_| term.is_some_and(|term| term.is_newest)) {
-                    self.commit_accepted(scene, model, group, fact);
-                }
+            Event::TxnOffsetCommitted(fact) if term.is_some_and(|term| term.is_newest) => {
+                let committer = fact.commit.member.as_ref().and_then(|id| group.owners.node_of(id));
+                self.commit_accepted(scene, model, group, committer, &fact.commit);
             }
+            _ => {}
+        }
+    }
+
+    #[inline]
+    fn offset_committed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        commit: &Commit,
+        fact: &OffsetCommitted,
+    ) {
+        if commit.is_by_newest_coordinator() {
+            self.commit_accepted(scene, model, group, commit.node, fact);
         }
     }
 
@@ -278,11 +293,18 @@ impl Ownership {
     }
 
     /// The committer has not given up the partition to another member.
-    fn commit_accepted(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
+    fn commit_accepted(
+        &self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        committer: Option<NodeId>,
+        fact: &OffsetCommitted,
+    ) {
         let (nodes, partition) = (scene.nodes, fact.partition);
-        let owners = group.owners.live(nodes, partition);
-        if let Some(committer) = fact.member.as_ref().and_then(|member| group.owners.node_of(member))
+        if let Some(committer) = committer
             && !group.owns(nodes, committer, partition)
+            && let owners = group.owners.live(nodes, partition)
             && let Some(owner) = owners.filter(|owner| !group.members.was_removed(&owner.member)).last()
         {
             // A member commits what it revokes, and that may arrive after the next owner has started.

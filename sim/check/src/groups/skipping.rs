@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::config::GroupProtocol;
 use broker_core::protocol::Acks;
 use broker_core::sorted::{SortedMap, SortedSet};
-use broker_core::trace::Event;
+use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use sim_scenario::toml_file::libraries::title;
 
@@ -16,11 +16,12 @@ use crate::client_libraries::commits_on_delivery;
 use crate::durability::order::cause_of_duplicate;
 use crate::history::{At, Uid};
 use crate::model::blame;
+use crate::model::groups::Group;
+use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::copies::Copied;
 use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
-use crate::model::groups::{Group, commit_of};
 use crate::model::placement::PlacedBatch;
 use crate::model::witness::{Evidence, Line};
 use crate::model::{Harm, Model, Partition, Scene};
@@ -78,28 +79,29 @@ struct EarlyCommit {
     clause: Option<Clause>,
 }
 
-impl Rule for SkippedProcessing {
-    const EVIDENCE: Tier = Tier::Clients;
-
-    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
-        let Some((partition, offset, _)) = commit_of(event) else {
+impl SkippedProcessing {
+    /// Remembers the unfinished records that a commit covers, if there are any.
+    fn note_early_commit(
+        &mut self,
+        scene: &Scene<'_>,
+        model: &Model,
+        group: &Group,
+        (partition, offset): (TopicPartition, Offset),
+        is_reset: bool,
+    ) {
+        let Some(progress) = group.work.of(partition) else {
             return;
         };
-        let Some(progress) = group.work.of(partition).filter(|_| group.work.is_reported) else {
-            return;
-        };
-        if progress.has_passed(offset) {
-            return;
-        }
         let unfinished: Vec<_> = progress.unfinished(model.find(partition), offset).collect();
         if unfinished.is_empty() {
             return;
         }
         let is_retry = group.offsets.was_retried(partition, offset..=offset);
         let mut workers = model.groups.workers.of_group(&group.id);
-        let clause = match event {
-            Event::OffsetCommitted(fact) if model.groups.is_reset(fact) => Some(Clause::SkippedByOperator),
-            _ => workers.find_map(|workers| early_commit_clause(Some(workers), is_retry)),
+        let clause = if is_reset {
+            Some(Clause::SkippedByOperator)
+        } else {
+            workers.find_map(|workers| early_commit_clause(Some(workers), is_retry))
         };
         // The offset may be a position in the deleted topic.
         let requested = group.offsets.requested_at(partition, offset);
@@ -138,6 +140,33 @@ impl Rule for SkippedProcessing {
                     unfinished,
                     clause,
                 });
+        }
+    }
+}
+
+impl Rule for SkippedProcessing {
+    const EVIDENCE: Tier = Tier::Clients;
+
+    #[inline]
+    fn offset_committed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        group: &Group,
+        _: &Commit,
+        fact: &OffsetCommitted,
+    ) {
+        if group.work.is_ahead(fact.partition, fact.offset) {
+            let is_reset = model.groups.is_reset(fact);
+            self.note_early_commit(scene, model, group, (fact.partition, fact.offset), is_reset);
+        }
+    }
+
+    fn group_fact(&mut self, scene: &mut Scene<'_>, model: &Model, group: &Group, _: Option<Term>, event: &Event) {
+        if let Event::TxnOffsetApplied(fact) = event
+            && group.work.is_ahead(fact.partition, fact.offset)
+        {
+            self.note_early_commit(scene, model, group, (fact.partition, fact.offset), false);
         }
     }
 

@@ -6,11 +6,10 @@
 
 use broker_core::config::millis;
 use broker_core::sorted::{IndexedMap, SortedMap};
-use broker_core::trace::{Event, PositionReset, ResetCause};
+use broker_core::trace::{Event, OffsetCommitted, PositionReset, ResetCause, TxnOffsetApplied};
 use broker_core::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
 use sim_history::steps::Steps;
 
-use super::groups::{commit_of, group_of};
 use super::{Model, Partition, Scene};
 use crate::history::SimTime;
 use crate::kafka::Change;
@@ -61,7 +60,28 @@ impl Model {
     /// Applies a fact of a coordinator or a consumer.
     pub(crate) fn track_position(&mut self, scene: &Scene<'_>, event: &Event) {
         match event {
-            Event::OffsetCommitted(_) | Event::TxnOffsetApplied(_) => self.commit_appended(scene, event),
+            Event::OffsetCommitted(OffsetCommitted {
+                group,
+                partition,
+                offset,
+                at,
+                ..
+            })
+            | Event::TxnOffsetApplied(TxnOffsetApplied {
+                group,
+                partition,
+                offset,
+                at,
+                ..
+            }) => {
+                // The facts of real nodes have a commit only once it is served.
+                if self.contract.has_real_brokers {
+                    return self.move_group(scene.at.time, group, &[(*partition, *offset)]);
+                }
+                let stored_at = (self.place(at.0), at.1);
+                let may_time_out = matches!(event, Event::OffsetCommitted(_));
+                self.commit_appended(scene, group, (*partition, *offset), stored_at, may_time_out);
+            }
             Event::PositionReset(fact) => self.position_reset(scene, fact),
             Event::CoordinatorLoaded(fact) => {
                 let log = self.place(fact.partition);
@@ -77,15 +97,16 @@ impl Model {
         }
     }
 
-    fn commit_appended(&mut self, scene: &Scene<'_>, event: &Event) {
-        let Some((group, (partition, offset, (log, log_offset)))) = group_of(event).zip(commit_of(event)) else {
-            return;
-        };
-        // The facts of real nodes have a commit only once it is served.
-        if self.contract.has_real_brokers {
-            return self.move_group(scene.at.time, group, &[(partition, offset)]);
-        }
-        let index = self.place(log);
+    /// A coordinator has appended an offset to the partition of the offsets topic with this index.
+    #[inline]
+    pub(super) fn commit_appended(
+        &mut self,
+        scene: &Scene<'_>,
+        group: &GroupId,
+        (partition, offset): (TopicPartition, Offset),
+        (index, log_offset): (usize, Offset),
+        may_time_out: bool,
+    ) {
         let waiting = self.positions.unreplicated.entry(index).or_default();
         if let Some(commit) = waiting.last_mut()
             && (commit.step, &commit.group) == (scene.at.step, group)
@@ -95,8 +116,7 @@ impl Model {
         }
         let log = &self.partitions[index];
         let Some(slot) = log.slot_of(scene.node) else { return };
-        let may_be_ignored =
-            matches!(event, Event::OffsetCommitted(_)) && !Change::TimedOutCommitsApplied.applies(&self.config);
+        let may_be_ignored = may_time_out && !Change::TimedOutCommitsApplied.applies(&self.config);
         let mut offsets = core::mem::take(&mut self.positions.spare);
         offsets.push((partition, offset));
         let commit = Commit {

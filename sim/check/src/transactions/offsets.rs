@@ -1,13 +1,14 @@
 //! The offsets of a transaction are pending until its marker, and then take effect together: unstable-offset and X8.
 
 use broker_core::sorted::SortedMap;
-use broker_core::trace::Event;
-use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use broker_core::trace::{Event, OffsetCommitted};
+use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 use super::report_producer;
 use crate::Finish;
 use crate::history::{At, Decision};
-use crate::model::groups::{commit_of, group_of};
+use crate::model::groups::Group;
+use crate::model::groups::commit::Commit;
 use crate::model::mirror::Kind;
 use crate::model::transactions::OffsetWrite;
 use crate::model::{Batch, Evidence, Harm, Model, Partition, Scene, count_below};
@@ -92,17 +93,40 @@ type Commits = SortedMap<(usize, TopicPartition), Vec<At>>;
 /// The index of a group, a partition and its offset.
 type Applied = (usize, TopicPartition, Offset);
 
+impl AtomicOffsets {
+    #[inline]
+    fn note_commit(&mut self, scene: &Scene<'_>, model: &Model, group: &GroupId, partition: TopicPartition) {
+        if !model.transactions.ids.is_empty()
+            && let Some(group) = model.groups.find(group)
+        {
+            self.commits.entry((group.index, partition)).or_default().push(scene.at);
+        }
+    }
+}
+
 impl Rule for AtomicOffsets {
     const EVIDENCE: Tier = Tier::Brokers;
 
     #[inline]
+    fn offset_committed(
+        &mut self,
+        scene: &mut Scene<'_>,
+        model: &Model,
+        _: &Group,
+        _: &Commit,
+        fact: &OffsetCommitted,
+    ) {
+        self.note_commit(scene, model, &fact.group, fact.partition);
+    }
+
+    #[inline]
     fn fact(&mut self, scene: &mut Scene<'_>, model: &Model, event: &Event) {
-        if let Some((partition, ..)) = commit_of(event).filter(|_| !model.transactions.ids.is_empty())
-            && let Some(group) = group_of(event).and_then(|id| model.groups.named(&id.0))
-        {
-            self.commits.entry((group.index, partition)).or_default().push(scene.at);
+        // Only in a trial that is judged from the wire.
+        if let Event::OffsetCommitted(fact) = event {
+            self.note_commit(scene, model, &fact.group, fact.partition);
         }
         let Event::TxnOffsetApplied(fact) = event else { return };
+        self.note_commit(scene, model, &fact.group, fact.partition);
         let group = model.groups.named(&fact.group.0);
         let (log, offset) = fact.at;
         let batch = model.find(log).and_then(|log| {

@@ -7,7 +7,7 @@ use broker_core::config::{AutoOffsetReset, ConsumerConfig, IsolationLevel};
 use broker_core::trace::{
     Event, OffsetCommitted, OffsetDeleted, OffsetExpired, PartitionsLost, PartitionsRevoked, PositionReset, ResetCause,
 };
-use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
 
 use super::Groups;
 use super::coordinators::Term;
@@ -42,37 +42,18 @@ pub(crate) fn group_of(event: &Event) -> Option<&GroupId> {
     })
 }
 
-/// The offset that a fact makes a group's committed one: its partition, the offset, and where the record is that does so.
-#[inline]
-pub(crate) fn commit_of(event: &Event) -> Option<(TopicPartition, Offset, (TopicPartition, Offset))> {
-    match event {
-        Event::OffsetCommitted(fact) => Some((fact.partition, fact.offset, fact.at)),
-        Event::TxnOffsetApplied(fact) => Some((fact.partition, fact.offset, fact.at)),
-        _ => None,
-    }
-}
-
-/// The request to commit an offset that a fact says was accepted, with or without a transaction.
-pub(crate) fn request_of(event: &Event) -> Option<&OffsetCommitted> {
-    match event {
-        Event::OffsetCommitted(fact) => Some(fact),
-        Event::TxnOffsetCommitted(fact) => Some(&fact.commit),
-        _ => None,
-    }
-}
-
 impl Model {
     /// Notes a fact about a group. Returns the term of the scene's node, if that is a coordinator of the group.
     pub(crate) fn observe_group_fact(&mut self, scene: &Scene<'_>, index: usize, event: &Event) -> Option<Term> {
-        if let Event::OffsetCommitted(fact) = event
-            && self.groups.is_reset(fact)
-        {
-            self.start_before_reset(index, fact.partition);
-        }
         if let Some((what, partitions, words)) = self.describe(scene, &self.groups.list[index], event) {
             self.note(scene, index, what, partitions, words);
         }
         self.note_group_damage(scene, index, event);
+        self.enter_term(scene, index)
+    }
+
+    /// The term of the scene's node, if that is a coordinator of the group.
+    pub(super) fn enter_term(&mut self, scene: &Scene<'_>, index: usize) -> Option<Term> {
         let group = &mut self.groups.list[index];
         let term = self.groups.coordinators.term(scene, group.log)?;
         let is_newest = group.members.enter(term);
@@ -124,7 +105,6 @@ impl Model {
             Event::GroupChanged(_)
             | Event::MemberChanged(_)
             | Event::MemberRemoved(_)
-            | Event::OffsetCommitted(_)
             | Event::TxnOffsetCommitted(_)
             | Event::TxnOffsetApplied(_) => self.groups.list[index].changed = now,
             _ => {}
@@ -145,7 +125,7 @@ impl Model {
 
     /// Workers that have yet to read a partition owe all of its records, unless they would start at its end.
     #[cold]
-    fn start_before_reset(&mut self, index: usize, partition: TopicPartition) {
+    pub(super) fn start_before_reset(&mut self, index: usize, partition: TopicPartition) {
         let Some(log) = self.place_of(partition).map(|log| &self.partitions[log]) else {
             return;
         };
@@ -238,29 +218,12 @@ impl Model {
 
     pub(crate) fn apply_group_fact(&mut self, scene: &Scene<'_>, index: usize, term: Option<Term>, event: &Event) {
         let (at, is_newest) = (scene.at, term.is_some_and(|term| term.is_newest));
-        if let Event::OffsetCommitted(fact) = event
-            && self.groups.is_reset(fact)
-        {
-            self.offset_reset(scene, fact, self.groups.list[index].position(fact.partition));
-        }
-        let inherited = match event {
-            Event::OffsetCommitted(fact) => self.groups.list[index].inherited(self, fact),
-            _ => None,
-        };
-        let commit = |offset, stored_at| OffsetCommit {
-            at,
-            offset,
-            stored_at,
-            inherited,
-            term: term.map_or(0, |term| term.number),
-            epoch: term.map_or(LeaderEpoch::NONE, |term| term.leader_epoch),
-        };
-        if let Some((partition, offset, stored_at)) = commit_of(event) {
-            let stored_at = self.place_of(stored_at.0).map(|log| (log as u32, stored_at.1));
-            let log = self.place_of(partition).map(|log| &self.partitions[log]);
-            let group = &mut self.groups.list[index];
-            group.offsets.push(partition, commit(Some(offset), stored_at));
-            return group.work.committed(log, partition, offset);
+        if let Event::TxnOffsetApplied(fact) = event {
+            let commit = OffsetCommit {
+                stored_at: self.place_of(fact.at.0).map(|log| (log as u32, fact.at.1)),
+                ..OffsetCommit::new(at, term, Some(fact.offset))
+            };
+            return self.store_offset(index, fact.partition, commit);
         }
         // A member takes over a recreated partition by its name, also in a generation that has no assignment yet.
         let is_kept = |id: &TopicPartition| {
@@ -324,12 +287,23 @@ impl Model {
             }
             Event::OffsetExpired(OffsetExpired { partition, .. })
             | Event::OffsetDeleted(OffsetDeleted { partition, .. }) => {
-                group.offsets.push(*partition, commit(None, None));
+                group.offsets.push(*partition, OffsetCommit::new(at, term, None));
                 if let Some(progress) = group.work.partitions.get_mut(partition) {
                     progress.acked = Default::default();
                 }
             }
             _ => {}
+        }
+    }
+
+    /// Makes a commit the newest of its partition.
+    #[inline]
+    pub(super) fn store_offset(&mut self, index: usize, partition: TopicPartition, commit: OffsetCommit) {
+        let group = &mut self.groups.list[index];
+        group.offsets.push(partition, commit);
+        if let Some(end) = commit.offset.filter(|end| group.work.is_ahead(partition, *end)) {
+            let log = self.place_of(partition).map(|log| &self.partitions[log]);
+            self.groups.list[index].work.committed(log, partition, end);
         }
     }
 
@@ -366,16 +340,13 @@ impl Model {
     ) {
         let index = self.groups.index(group);
         for &(partition, offset) in offsets {
-            let log = self.place_of(partition).map(|log| &self.partitions[log]);
             let group = &mut self.groups.list[index];
             group.offsets.requested(at, node, partition, offset);
-            if let Some(progress) = group
-                .work
-                .partitions
-                .get_mut(&partition)
-                .filter(|_| group.work.is_reported)
-            {
-                progress.advance(log);
+            if group.work.is_ahead(partition, offset) {
+                let log = self.place_of(partition).map(|log| &self.partitions[log]);
+                if let Some(progress) = self.groups.list[index].work.partitions.get_mut(&partition) {
+                    progress.advance(log);
+                }
             }
         }
     }

@@ -4,6 +4,7 @@
 //! group is believed; what an earlier one said is kept, but may never have been committed.
 
 mod apply;
+pub(crate) mod commit;
 pub(crate) mod coordinators;
 pub(crate) mod copies;
 pub(crate) mod members;
@@ -33,7 +34,7 @@ use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;
 use crate::model::{Model, Partition, Scene};
 use crate::verdict::{Check, Clause};
-pub(crate) use apply::{commit_of, group_of, request_of};
+pub(crate) use apply::group_of;
 use coordinators::Coordinators;
 use copies::Copies;
 use members::Members;
@@ -159,6 +160,7 @@ impl Groups {
     }
 
     /// Whether an accepted commit is one that the operator has asked for.
+    #[inline]
     pub fn is_reset(&self, fact: &OffsetCommitted) -> bool {
         if fact.member.is_some() {
             return false;

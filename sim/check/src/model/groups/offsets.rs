@@ -6,6 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
+use super::coordinators::Term;
 use crate::history::At;
 use crate::model::Model;
 use crate::model::mirror::{Batch, count_below};
@@ -78,20 +79,21 @@ impl Commits {
 
     /// Of a run of equal commits, the first shows since when the offset stands, and the last two show when it was last
     /// used, also while the newest is not replicated. The others are dropped, unless `keeps_repeats`.
+    #[inline]
     fn push(&mut self, commit: OffsetCommit, keeps_repeats: bool) {
-        let [second_last, last] = self.newest;
-        self.newest = [last, Some(commit)];
-        let is_repeat = last.is_some_and(|last| commit.repeats(&last));
+        let [second_last, last] = &mut self.newest;
+        let is_repeat = last.as_ref().is_some_and(|last| commit.repeats(last));
         self.repeats = if is_repeat { self.repeats.saturating_add(1) } else { 0 };
-        if self.repeats > 2 && !keeps_repeats {
-            return;
+        if self.repeats <= 2 || keeps_repeats {
+            if self.older.len() == KEPT + DROPPED {
+                self.older.drain(..DROPPED);
+            } else if self.older.len() == KEPT {
+                self.older.reserve_exact(DROPPED);
+            }
+            self.older.extend(*second_last);
         }
-        if self.older.len() == KEPT + DROPPED {
-            self.older.drain(..DROPPED);
-        } else if self.older.len() == KEPT {
-            self.older.reserve_exact(DROPPED);
-        }
-        self.older.extend(second_last);
+        *second_last = *last;
+        *last = Some(commit);
     }
 }
 
@@ -142,6 +144,18 @@ impl Requests {
 }
 
 impl OffsetCommit {
+    /// A change by the coordinator with this term. Its place in the offsets topic is unknown.
+    pub(super) fn new(at: At, term: Option<Term>, offset: Option<Offset>) -> OffsetCommit {
+        OffsetCommit {
+            at,
+            offset,
+            stored_at: None,
+            term: term.map_or(0, |term| term.number),
+            epoch: term.map_or(LeaderEpoch::NONE, |term| term.leader_epoch),
+            inherited: None,
+        }
+    }
+
     /// Whether one coordinator has stored the same offset again.
     fn repeats(&self, earlier: &OffsetCommit) -> bool {
         let identity = |commit: &OffsetCommit| (commit.offset, commit.term, commit.epoch, commit.inherited);
@@ -282,6 +296,7 @@ impl Offsets {
         self.lines(model, partition, until).next()
     }
 
+    #[inline]
     pub(super) fn push(&mut self, partition: TopicPartition, commit: OffsetCommit) {
         let is_reset = self.resets_of(partition).next().is_some();
         self.commits.entry(partition).or_default().push(commit, is_reset);

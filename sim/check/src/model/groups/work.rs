@@ -387,6 +387,12 @@ impl Work {
         Some(flags)
     }
 
+    /// Whether a commit of `end` covers offsets that are not known to be finished or covered already.
+    #[inline]
+    pub fn is_ahead(&self, partition: TopicPartition, end: Offset) -> bool {
+        self.is_reported && self.of(partition).is_some_and(|progress| !progress.has_passed(end))
+    }
+
     /// A coordinator accepted a commit.
     pub(super) fn committed(&mut self, log: Option<&Partition>, partition: TopicPartition, end: Offset) {
         self.cover(log, partition, end, Flags::COMMITTED_EARLY);

@@ -2,6 +2,7 @@
 
 mod allowed;
 mod broken;
+mod commits;
 mod counts;
 mod good;
 mod near_misses;
