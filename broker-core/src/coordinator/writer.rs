@@ -1,15 +1,12 @@
 //! How a coordinator writes to its partition: it collects records for a while
 //! (`group.coordinator.append.linger.ms`), and appends them as one batch.
 
-use alloc::vec::Vec;
 use core::time::Duration;
-
-use bytes::Bytes;
 
 use crate::machine::{Context, Instant};
 use crate::protocol::{BatchBuilder, ErrorCode, RecordBatch};
 use crate::replica::{Replicas, VerificationGuard};
-use crate::types::{Offset, Timestamp, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 /// The only writer of a partition, so a record's offset is known before it is appended.
 pub(crate) struct Writer {
@@ -28,15 +25,7 @@ struct Pending {
 }
 
 /// The key and the value of a record.
-pub(crate) trait Encoded {
-    fn key_and_value(&self) -> (&[u8], Option<&[u8]>);
-}
-
-impl Encoded for (Bytes, Option<Bytes>) {
-    fn key_and_value(&self) -> (&[u8], Option<&[u8]>) {
-        (&self.0, self.1.as_deref())
-    }
-}
+pub(crate) type Encoded<'a> = (&'a [u8], Option<&'a [u8]>);
 
 impl Writer {
     /// The writer of a log that ends at `end`.
@@ -67,23 +56,21 @@ impl Writer {
         &mut self,
         ctx: &mut Context<'_>,
         replicas: &mut Replicas,
-        records: impl ExactSizeIterator<Item = impl Encoded>,
+        records: &[Encoded<'_>],
     ) -> Result<Offset, ErrorCode> {
         let (base_offset, count) = (self.end, records.len());
         if count == 0 {
             return Ok(base_offset);
         }
-        let (batch, encoded) = self.build(ctx, replicas, records)?;
         let max_bytes = replicas.max_message_bytes(self.partition).unwrap_or(0);
-        // After other records, the deltas of offset and timestamp may take more bytes.
-        let needed = batch.size() + MAX_DELTA_BYTES * count as u64;
         match &mut self.pending {
-            Some(pending) if pending.batch.size() + needed <= max_bytes => {
-                for record in &encoded {
-                    push(&mut pending.batch, ctx.wall, record);
+            Some(pending) if size_with(&pending.batch, records) <= max_bytes => {
+                for &(key, value) in records {
+                    pending.batch.push(ctx.wall, Some(key), value, &[]);
                 }
             }
             _ => {
+                let batch = self.build(ctx, replicas, records)?;
                 self.flush(ctx, replicas)?;
                 let due = ctx.now + self.linger;
                 self.pending = Some(Pending {
@@ -98,29 +85,27 @@ impl Writer {
         Ok(base_offset)
     }
 
-    /// Puts records into a new batch, and returns them with it.
+    /// Puts records into a new batch.
     ///
     /// # Errors
     /// MESSAGE_TOO_LARGE if they do not fit.
-    pub fn build<R: Encoded>(
+    pub fn build(
         &self,
         ctx: &Context<'_>,
         replicas: &Replicas,
-        records: impl ExactSizeIterator<Item = R>,
-    ) -> Result<(BatchBuilder, Vec<R>), ErrorCode> {
+        records: &[Encoded<'_>],
+    ) -> Result<BatchBuilder, ErrorCode> {
         let max_bytes = replicas
             .max_message_bytes(self.partition)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        // Each record repeats its group's id, so a small request can make a huge batch: stop at the limit.
-        let (mut batch, mut encoded) = (BatchBuilder::new(), Vec::with_capacity(records.len()));
-        for record in records {
-            push(&mut batch, ctx.wall, &record);
-            if batch.size() > max_bytes {
-                return Err(ErrorCode::MessageTooLarge);
-            }
-            encoded.push(record);
+        let mut batch = BatchBuilder::new();
+        for &(key, value) in records {
+            batch.push(ctx.wall, Some(key), value, &[]);
         }
-        Ok((batch, encoded))
+        if batch.size() > max_bytes {
+            return Err(ErrorCode::MessageTooLarge);
+        }
+        Ok(batch)
     }
 
     /// Appends a batch at once, after the pending one. Returns its base offset. A transactional batch needs the guard of its
@@ -171,10 +156,10 @@ impl Writer {
     }
 }
 
-/// The longest varints of a record's offset delta and timestamp delta together.
-const MAX_DELTA_BYTES: u64 = 15;
-
-fn push(batch: &mut BatchBuilder, now: Timestamp, record: &impl Encoded) {
-    let (key, value) = record.key_and_value();
-    batch.push(now, Some(key), value, &[]);
+/// The most bytes that a batch would have with these records.
+fn size_with(batch: &BatchBuilder, records: &[Encoded<'_>]) -> u64 {
+    let sizes = records
+        .iter()
+        .map(|&(key, value)| batch.size_with(Some(key), value, &[]) - batch.size());
+    batch.size() + sizes.sum::<u64>()
 }

@@ -208,16 +208,69 @@ const NONE: u8 = 0;
 /// Postcard's byte for `Some`.
 const SOME: u8 = 1;
 
-/// A record's key, one byte that says whether a value follows, and the value.
+/// Postcard's byte for [`GroupRecord::OffsetCommit`].
+const OFFSET_COMMIT: u8 = 0;
+
+/// Records in one buffer. Each has its key, one byte that says whether a value follows, and the value.
 pub(super) struct Serialized {
     bytes: Vec<u8>,
-    key_len: usize,
+    /// Where the key of each record ends, and where the record does.
+    ends: Vec<(usize, usize)>,
 }
 
-impl Encoded for Serialized {
-    fn key_and_value(&self) -> (&[u8], Option<&[u8]>) {
-        let (key, rest) = self.bytes.split_at(self.key_len);
-        (key, rest.strip_prefix(&[SOME]))
+impl Serialized {
+    /// Stops after the record that exceeds `max_bytes`. Each record repeats its group's id, so a small request could
+    /// otherwise take much memory.
+    pub fn of(records: &[GroupRecord], max_bytes: u64) -> Serialized {
+        const FITS: &str = "a record is always serialisable into memory";
+        let mut bytes = Vec::with_capacity(64 * records.len());
+        let mut ends = Vec::with_capacity(records.len());
+        // A commit has a record for each partition, and the keys of one topic begin with the same bytes.
+        let mut key_prefix = None;
+        for record in records {
+            let start = bytes.len();
+            let key_end;
+            if let GroupRecord::OffsetCommit {
+                group,
+                partition,
+                value,
+            } = record
+            {
+                let named = (OFFSET_COMMIT, group, partition.topic);
+                match key_prefix {
+                    Some((previous, from, to)) if previous == named => bytes.extend_from_within(from..to),
+                    _ => {
+                        postcard::to_extend(&named, &mut bytes).expect(FITS);
+                        key_prefix = Some((named, start, bytes.len()));
+                    }
+                }
+                postcard::to_extend(&partition.partition, &mut bytes).expect(FITS);
+                key_end = bytes.len();
+                postcard::to_extend(value, &mut bytes).expect(FITS);
+            } else {
+                postcard::to_extend(record, &mut bytes).expect(FITS);
+                key_end = start + postcard::serialized_size(&record.tombstone()).expect(FITS) - 1;
+            }
+            ends.push((key_end, bytes.len()));
+            if bytes.len() as u64 > max_bytes {
+                break;
+            }
+        }
+        Serialized { bytes, ends }
+    }
+
+    /// The key and the value of each record.
+    pub fn records(&self) -> Vec<Encoded<'_>> {
+        let mut start = 0;
+        let mut records = Vec::with_capacity(self.ends.len());
+        for &(key_end, end) in &self.ends {
+            records.push((
+                &self.bytes[start..key_end],
+                self.bytes[key_end..end].strip_prefix(&[SOME]),
+            ));
+            start = end;
+        }
+        records
     }
 }
 
@@ -319,24 +372,11 @@ impl GroupRecord {
     /// Key and value of the log record; no value for a tombstone.
     #[must_use]
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
-        let Serialized { bytes, key_len } = self.serialized();
+        let Serialized { bytes, ends } = Serialized::of(core::slice::from_ref(self), u64::MAX);
         let mut whole = Bytes::from(bytes);
-        let key = whole.split_to(key_len);
+        let key = whole.split_to(ends[0].0);
         let value = (whole[0] == SOME).then(|| whole.slice(1..));
         (key, value)
-    }
-
-    /// The same for the log's writer, which only copies the bytes.
-    pub(super) fn serialized(&self) -> Serialized {
-        const FITS: &str = "a record is always serialisable into memory";
-        let mut bytes = Vec::with_capacity(self.group().0.len() + 64);
-        postcard::to_extend(self, &mut bytes).expect(FITS);
-        let key_len = match self {
-            // There is one for each partition of each commit, so it is not copied.
-            GroupRecord::OffsetCommit { value, .. } => bytes.len() - postcard::serialized_size(value).expect(FITS),
-            _ => postcard::serialized_size(&self.tombstone()).expect(FITS) - 1,
-        };
-        Serialized { bytes, key_len }
     }
 
     /// The record of a key and a value.
@@ -458,5 +498,36 @@ mod tests {
             assert!(GroupRecord::decode(&key[..key.len() - 1], None).is_err());
             assert!(GroupRecord::decode(b"garbage", Some(&value)).is_err());
         }
+    }
+
+    #[test]
+    fn commits_that_share_the_start_of_their_keys_read_back() {
+        let commit = |group: &str, topic, partition, offset: Option<i64>| {
+            let value = offset.map(|offset| (OffsetAndMetadata::at(Offset(offset)), Timestamp(1)));
+            GroupRecord::offset_commit(&group.into(), TopicPartition::new(TopicId(topic), partition), value)
+        };
+        let records = [
+            commit("a", u128::MAX, 0, Some(5)),
+            commit("a", u128::MAX, 300, None),
+            commit("a", 7, 0, Some(6)),
+            GroupRecord::end_of_classic(&"a".into()),
+            commit("a", 7, 1, Some(7)),
+            commit("b", 7, 1, Some(8)),
+        ];
+        let serialized = Serialized::of(&records, u64::MAX);
+        let decoded = Vec::from_iter(
+            serialized
+                .records()
+                .into_iter()
+                .map(|(key, value)| GroupRecord::decode(key, value).unwrap()),
+        );
+        assert_eq!(decoded, records);
+
+        let first_len = Serialized::of(&records[..1], u64::MAX).bytes.len() as u64;
+        assert_eq!(
+            Serialized::of(&records, first_len).records().len(),
+            2,
+            "the second exceeds the limit"
+        );
     }
 }

@@ -88,7 +88,10 @@ impl Shard {
         kind: ShareRecordKind,
     ) -> Result<(), ErrorCode> {
         let encoded = record.encode(&key).ok_or(ErrorCode::UnknownServerError)?;
-        let offset = self.log.writer.write(ctx, host.replicas, [encoded].into_iter())?;
+        let offset = self
+            .log
+            .writer
+            .write(ctx, host.replicas, &[(&encoded.0, encoded.1.as_deref())])?;
         self.store.replay(offset, &key, record);
         ctx.out.trace(Event::ShareStateWritten(Box::new(ShareStateWritten {
             group: key.0,

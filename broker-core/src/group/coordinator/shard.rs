@@ -11,6 +11,7 @@ use super::share_jobs::{Job, Jobs};
 use crate::config::{BrokerConfig, Difference, millis};
 use crate::coordinator::{self, Election, StateLog, client_error};
 use crate::group::offsets::Offsets;
+use crate::group::records::Serialized;
 use crate::group::share::ShareGroup;
 use crate::group::turn::Timers;
 use crate::group::{Decision, GroupRecord, Groups};
@@ -242,13 +243,21 @@ impl Shard {
         host: &mut Host<'_>,
         records: &[GroupRecord],
     ) -> Result<Offset, ErrorCode> {
-        let encoded = records.iter().map(GroupRecord::serialized);
-        let written = self.log.writer.write(ctx, host.replicas, encoded);
+        let serialized = self.serialize(host, records);
+        let written = self.log.writer.write(ctx, host.replicas, &serialized.records());
         let base_offset = written.map_err(client_error)?;
         for (index, record) in (0..).zip(records) {
             self.replay(base_offset.plus(index), record);
         }
         Ok(base_offset)
+    }
+
+    /// Serializes records, or as many as show that they do not fit into a batch.
+    pub(super) fn serialize(&self, host: &Host<'_>, records: &[GroupRecord]) -> Serialized {
+        Serialized::of(
+            records,
+            host.replicas.max_message_bytes(self.log.partition).unwrap_or(0),
+        )
     }
 
     /// Answers when everything so far is committed: even a decision without records was made from it.

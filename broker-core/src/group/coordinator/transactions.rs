@@ -83,9 +83,12 @@ impl Shard {
         records: &[GroupRecord],
         guard: Option<VerificationGuard>,
     ) -> Result<Offset, ErrorCode> {
-        let records = records.iter().map(GroupRecord::serialized);
-        let (batch, _) = self.log.writer.build(ctx, host.replicas, records)?;
-        let batch = batch.build();
+        let serialized = self.serialize(host, records);
+        let batch = self
+            .log
+            .writer
+            .build(ctx, host.replicas, &serialized.records())?
+            .build();
         let batch = batch.with_producer(request.producer_id, request.producer_epoch, Sequence(0));
         let batch = batch.into_transactional();
         self.log.writer.append(ctx, host.replicas, &batch, guard)

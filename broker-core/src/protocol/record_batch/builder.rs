@@ -114,6 +114,7 @@ impl BatchBuilder {
 
     /// The size in bytes that the batch would have with one more record of these parts (an upper bound).
     #[must_use]
+    #[inline]
     pub fn size_with(&self, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> u64 {
         // Record length, attributes, and both deltas at their longest.
         let deltas = 5 + 1 + 10 + 5;
