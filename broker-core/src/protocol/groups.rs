@@ -409,7 +409,7 @@ impl Api for ConsumerGroupHeartbeatRequest {
 }
 
 /// A position as a group stores it.
-#[derive(Clone, PartialEq, Eq, Debug, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(PartialEq, Eq, Debug, Hash, serde::Serialize, serde::Deserialize)]
 pub struct OffsetAndMetadata {
     /// The next offset to read.
     pub offset: Offset,
@@ -417,6 +417,19 @@ pub struct OffsetAndMetadata {
     pub leader_epoch: Option<LeaderEpoch>,
     /// A word of the committer's own, at most `offset.metadata.max.bytes` long.
     pub metadata: String,
+}
+
+impl Clone for OffsetAndMetadata {
+    /// Each partition of each commit is cloned several times. Cloning a string is a call, even if it is empty.
+    #[inline]
+    fn clone(&self) -> Self {
+        let metadata = if self.metadata.is_empty() {
+            String::new()
+        } else {
+            self.metadata.clone()
+        };
+        OffsetAndMetadata { metadata, ..*self }
+    }
 }
 
 impl OffsetAndMetadata {
@@ -475,7 +488,9 @@ impl Api for OffsetCommitRequest {
     }
 
     fn error_codes(response: &OffsetCommitResponse) -> Vec<ErrorCode> {
-        response.partitions.iter().map(|result| result.1).collect()
+        // Commits are frequent, and one without an error needs no allocation.
+        let codes = response.partitions.iter().map(|result| result.1);
+        codes.filter(|code| !code.is_ok()).collect()
     }
 }
 
