@@ -140,12 +140,11 @@ impl LeaderState {
     /// The largest offset below which a majority holds everything, `own_end` being this node's durable end;
     /// `None` while that shows no entry of the own epoch (Raft, section 5.4.2).
     pub fn high_watermark(&self, own_end: Offset) -> Option<Offset> {
-        let mut ends: Vec<Option<Offset>> = self.voters.values().map(|state| state.end).collect();
-        ends.push(Some(own_end));
-        // Descending: the majority-th largest end is held by a majority.
-        ends.sort_unstable_by(|a, b| b.cmp(a));
+        let ends = || self.voters.values().filter_map(|state| state.end).chain([own_end]);
+        let majority = majority(self.voters.len() + 1);
+        let is_held_by_majority = |end: &Offset| ends().filter(|other| other >= end).count() >= majority;
         // The leader's log never runs ahead of its disk in what it calls committed.
-        let held = ends[majority(ends.len()) - 1]?.min(own_end);
+        let held = ends().filter(is_held_by_majority).max()?.min(own_end);
         (held > self.epoch_start_offset || self.quirks.commit_prior_epoch_entry).then_some(held)
     }
 
