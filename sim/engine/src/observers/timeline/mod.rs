@@ -20,13 +20,12 @@ mod positions;
 mod select;
 mod transactions;
 
-use core::mem::take;
 use std::collections::{BTreeMap, VecDeque};
 
 use broker_core::machine::RequestId;
-use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
+use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, LogRecovered, ReplicaRole};
-use broker_core::types::{NodeId, Offset, TopicPartition};
+use broker_core::types::{NodeId, Offset};
 use reports_html::timeline::Kind;
 
 use crate::faults::PlannedFault;
@@ -65,7 +64,7 @@ pub(crate) struct Recorder {
     /// The steps of findings and their witnesses, if an earlier run of the trial has shown them.
     wanted_steps: Vec<u64>,
     /// These facts are added before the next item, so that the logs' offsets are exact there.
-    skipped_offsets: IndexedMap<(NodeId, TopicPartition), SkippedOffsets>,
+    skipped_offsets: SkippedOffsets,
     /// By [`Link::number`], oldest first. It has no empty queues, so that it is small while messages are skipped.
     in_flight: BTreeMap<usize, VecDeque<Box<Message>>>,
     /// The offset of the newest metadata record that any node has applied, and the step in which the first one did.
@@ -97,7 +96,7 @@ impl Recorder {
             items: Vec::new(),
             attention: Attention::constant(),
             wanted_steps: Vec::new(),
-            skipped_offsets: IndexedMap::new(),
+            skipped_offsets: SkippedOffsets::default(),
             in_flight: BTreeMap::new(),
             applied: None,
             weight: 0,
@@ -155,27 +154,16 @@ impl Recorder {
         is_skipped
     }
 
-    fn note_skipped_offsets(&mut self, at: At, node: NodeId, event: &Event) {
-        if let Some(partition) = offsets::log_of(event) {
-            self.skipped_offsets
-                .entry((node, partition))
-                .or_default()
-                .note(at, event);
-        }
-    }
-
     #[cold]
     fn add_skipped_offsets(&mut self) {
-        for ((node, _), skipped) in take(&mut self.skipped_offsets) {
-            for (at, event) in skipped.into_facts() {
-                self.omitted.uncount_routine(1);
-                self.items.push(Item {
-                    at,
-                    node,
-                    kind: Kind::Replication,
-                    body: Body::Fact(event),
-                });
-            }
+        for (at, node, event) in self.skipped_offsets.drain() {
+            self.omitted.uncount_routine(1);
+            self.items.push(Item {
+                at,
+                node,
+                kind: Kind::Replication,
+                body: Body::Fact(event),
+            });
         }
     }
 
@@ -306,7 +294,7 @@ impl Observer for Recorder {
             kind = Kind::Replication;
         }
         if self.skips(at, kind) {
-            return self.note_skipped_offsets(at, node, event);
+            return self.skipped_offsets.note(at, node, event);
         }
         let event = match event {
             Event::LogRecovered(fact) => Event::LogRecovered(LogRecovered {

@@ -1,7 +1,8 @@
 //! A replica's offsets, as its facts tell them.
 
+use broker_core::sorted::{IndexedMap, sort};
 use broker_core::trace::{Appended, Event, Flushed, HighWatermarkChanged};
-use broker_core::types::{Offset, TopicPartition};
+use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::At;
 
@@ -60,31 +61,56 @@ impl Ends {
     }
 }
 
-/// The latest routine fact of each kind that changed a replica's offsets, and that the timeline has skipped.
+/// The latest routine facts that changed each replica's offsets, and that the timeline has skipped.
 #[derive(Default)]
 pub(super) struct SkippedOffsets {
+    /// A replica keeps its entry, since filling a large map again would be slow.
+    replicas: IndexedMap<(NodeId, TopicPartition), Latest>,
+    /// The replicas that have any facts.
+    changed: Vec<(NodeId, TopicPartition)>,
+}
+
+#[derive(Default)]
+struct Latest {
+    is_changed: bool,
     appended: Option<(At, Appended)>,
     flushed: Option<(At, Flushed)>,
     high_watermark: Option<(At, HighWatermarkChanged)>,
 }
 
 impl SkippedOffsets {
-    pub fn note(&mut self, at: At, event: &Event) {
+    pub fn is_empty(&self) -> bool {
+        self.changed.is_empty()
+    }
+
+    #[inline]
+    pub fn note(&mut self, at: At, node: NodeId, event: &Event) {
+        let Some(partition) = log_of(event) else { return };
+        let latest = self.replicas.entry((node, partition)).or_default();
+        if !core::mem::replace(&mut latest.is_changed, true) {
+            self.changed.push((node, partition));
+        }
         match event {
-            Event::Appended(fact) => self.appended = Some((at, fact.clone())),
-            Event::Flushed(fact) => self.flushed = Some((at, fact.clone())),
-            Event::HighWatermarkChanged(fact) => self.high_watermark = Some((at, fact.clone())),
+            Event::Appended(fact) => latest.appended = Some((at, fact.clone())),
+            Event::Flushed(fact) => latest.flushed = Some((at, fact.clone())),
+            Event::HighWatermarkChanged(fact) => latest.high_watermark = Some((at, fact.clone())),
             _ => unreachable!("other changes of a log are not routine, so they are never skipped"),
         }
     }
 
-    pub fn into_facts(self) -> impl Iterator<Item = (At, Event)> {
-        let facts = [
-            self.appended.map(|(at, fact)| (at, Event::Appended(fact))),
-            self.flushed.map(|(at, fact)| (at, Event::Flushed(fact))),
-            self.high_watermark
-                .map(|(at, fact)| (at, Event::HighWatermarkChanged(fact))),
-        ];
-        facts.into_iter().flatten()
+    /// Takes all facts, in the order of their replicas.
+    pub fn drain(&mut self) -> impl Iterator<Item = (At, NodeId, Event)> {
+        sort(&mut self.changed);
+        self.changed.drain(..).flat_map(|key @ (node, _)| {
+            let latest = self.replicas.get_mut(&key).map(core::mem::take).unwrap_or_default();
+            let facts = [
+                latest.appended.map(|(at, fact)| (at, node, Event::Appended(fact))),
+                latest.flushed.map(|(at, fact)| (at, node, Event::Flushed(fact))),
+                latest
+                    .high_watermark
+                    .map(|(at, fact)| (at, node, Event::HighWatermarkChanged(fact))),
+            ];
+            facts.into_iter().flatten()
+        })
     }
 }
