@@ -59,7 +59,20 @@ impl Gatherer {
         SimTime(time.0.next_multiple_of(*width))
     }
 
+    #[inline]
     pub fn fact(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
+        let is_frequent = matches!(
+            event,
+            Event::Appended(_) | Event::HighWatermarkChanged(_) | Event::FollowerFetched(_) | Event::OffsetCommitted(_)
+        );
+        // The most frequent facts matter only while partitions move.
+        if !is_frequent || !self.moves.is_empty() {
+            self.other_fact(model, at, node, event);
+        }
+    }
+
+    #[inline(never)]
+    fn other_fact(&mut self, model: View<'_>, at: At, node: NodeId, event: &Event) {
         if !self.moves.is_empty() || matches!(event, Event::PartitionReassigning(_) | Event::LogStartRaised(_)) {
             self.move_fact(model, at.time, node, event);
         }
