@@ -369,8 +369,10 @@ impl Node {
 pub(super) struct Alarms {
     /// The times at which alarms will ring, the latest first.
     set: Vec<u64>,
-    /// The deadline for which the alarms were last checked.
-    checked: Option<Instant>,
+    /// The machine's deadline after its last turn.
+    pub(super) deadline: Option<Instant>,
+    /// Whether an alarm will ring by that deadline.
+    is_covered: bool,
     /// Whether a wake waits in the inbox.
     pub(super) wake_waits: bool,
 }
@@ -379,10 +381,13 @@ impl Alarms {
     /// The time of a further alarm, if `deadline` needs one. Nothing rings before `now`.
     #[inline]
     pub(super) fn set(&mut self, deadline: Option<Instant>, clocks: &NodeClocks, now: u64) -> Option<u64> {
-        if deadline == self.checked || self.wake_waits {
+        if deadline == self.deadline && self.is_covered {
             return None;
         }
-        self.checked = deadline;
+        (self.deadline, self.is_covered) = (deadline, !self.wake_waits);
+        if self.wake_waits {
+            return None;
+        }
         let time = clocks.when(deadline?).0.max(now);
         if self.set.last().is_some_and(|earliest| *earliest <= time) {
             return None;
@@ -393,13 +398,13 @@ impl Alarms {
 
     /// The node's monotonic clock goes at another rate: the deadline has another time.
     pub(super) fn rate_changed(&mut self) {
-        self.checked = None;
+        self.is_covered = false;
     }
 
     /// The earliest alarm rang.
     pub(super) fn rang(&mut self) {
         self.set.pop();
-        self.checked = None;
+        self.is_covered = false;
     }
 }
 

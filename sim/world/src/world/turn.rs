@@ -120,19 +120,18 @@ impl World<'_> {
         {
             return stall.hold(input, cost, self.scenario.cluster.config.version);
         }
-        let mut machine = self.take_machine(index);
         let node = &mut self.nodes[index];
         let now = node.clocks.at(SimTime(self.now));
         let id = node.id;
         if let Input::Wake = input {
             node.alarms.wake_waits = false;
-            let deadline = machine.as_machine().deadline();
+            let deadline = node.alarms.deadline;
             if deadline.is_none_or(|deadline| deadline > now.monotonic) {
                 // The alarm was set for a deadline that has moved since.
-                self.put_back(index, machine, deadline);
-                return;
+                return self.set_alarm(index, deadline);
             }
         }
+        let mut machine = self.take_machine(index);
         self.count(event::Kind::Input, id, |digest| input.hash(digest));
         self.say_input(id, &input);
         let (mut established, mut unanswered, mut is_request) = (None, None, false);
@@ -341,16 +340,16 @@ impl World<'_> {
             self.nodes[index].idle_wakes.0 = 0;
         }
         let deadline = polled.deadline();
-        self.put_back(index, machine, deadline);
+        self.put_machine(index, machine);
+        self.set_alarm(index, deadline);
         if let Kind::Client(place) = self.nodes[index].kind {
             self.after_client_turn(place);
         }
     }
 
-    /// Puts a machine back and sees that an alarm rings at its deadline.
+    /// Sees that an alarm rings at a machine's deadline.
     #[inline(always)]
-    fn put_back(&mut self, index: usize, machine: Taken, deadline: Option<Instant>) {
-        self.put_machine(index, machine);
+    fn set_alarm(&mut self, index: usize, deadline: Option<Instant>) {
         let node = &mut self.nodes[index];
         if let Some(time) = node.alarms.set(deadline, &node.clocks, self.now) {
             let (node, incarnation) = (index, node.incarnation);
