@@ -1,6 +1,7 @@
 //! The world and its loop.
 
 use std::hash::Hasher as _;
+use std::mem::MaybeUninit;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use super::flows::Flows;
 use super::gateway::{Emission, External};
 use super::host::{self, Host};
 use super::kafka_cpu::KafkaCpu;
-use super::network::{LoadBalancer, Network};
+use super::network::{LoadBalancer, Message, Network};
 use super::node::{Costs, Kind, Membership, Node};
 use super::plan::Faults;
 use super::queue::Queue;
@@ -88,6 +89,9 @@ pub(super) struct World<'a> {
     /// The node that listens at each endpoint, by its place, and for what.
     pub(super) addresses: SortedMap<Endpoint, (usize, Listener)>,
     pub(super) network: Network,
+    /// The boxes of messages that have arrived. The last one is still in the processor's cache, unlike a new one.
+    #[expect(clippy::vec_box, reason = "the boxes are what is reused")]
+    pub(super) spare_messages: Vec<Box<MaybeUninit<Message>>>,
     pub(super) load_balancers: Vec<LoadBalancer>,
     pub(super) costs: Costs,
     pub(super) kafka_cpu: Option<KafkaCpu>,
@@ -212,6 +216,7 @@ impl<'a> World<'a> {
                 seed,
             )
             .with_zones(zones, scenario.cluster.zone_latency),
+            spare_messages: Vec::new(),
             load_balancers: Vec::new(),
             nodes,
             roles: servers.iter().map(|(_, roles)| *roles).collect(),

@@ -262,8 +262,9 @@ impl World<'_> {
         let route = self.network.route(connection, body.direction());
         let sender = &self.nodes[route.from];
         // Its place is there first, so that it is written once.
+        let place = self.spare_messages.pop().unwrap_or_else(Box::new_uninit);
         self.send(Box::write(
-            Box::new_uninit(),
+            place,
             Message {
                 route,
                 incarnation: sender.incarnation,
@@ -523,26 +524,28 @@ impl World<'_> {
             self.introduce_client(connection, received);
         }
         let node = self.nodes[from].id;
-        let input = || match message.body {
+        let (Message { id, body, .. }, place) = Box::take(message);
+        self.spare_messages.push(place);
+        let input = match body {
             Body::Segment(_) => unreachable!("a segment goes to the gateway"),
             Body::Request(body) => Input::Request {
                 reply_to: ReplyTo {
                     node,
                     connection: name,
-                    id: message.id,
+                    id,
                 },
                 body,
             },
             Body::Response(body) => Input::Response {
                 connection: name,
-                id: message.id,
+                id,
                 body,
             },
         };
-        // An input is large: it is made where it is used.
-        match received == self.now && self.nodes[to].takes_input(self.now) {
-            true => self.turn(to, input(), cost),
-            false => self.receive(to, received, input(), cost),
+        if received == self.now && self.nodes[to].takes_input(self.now) {
+            self.turn(to, input, cost);
+        } else {
+            self.receive(to, received, input, cost);
         }
     }
 
