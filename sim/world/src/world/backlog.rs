@@ -4,7 +4,7 @@
 //! code of the checks is in the processor's cache when it is needed, and that of the world and the brokers stays there in
 //! between.
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Request, Response};
@@ -14,10 +14,11 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 
 use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
 
-/// A small cluster fits in the processor's cache, and a large batch would evict it. A large cluster evicts the code
-/// instead, which each batch has to load again. So the size of a batch grows with the number of partitions.
-const BATCH_SIZE_PER_PARTITION: usize = 8;
-const BATCH_SIZES: RangeInclusive<usize> = 256..=16_384;
+/// A short trial fits in the processor's cache, and a large batch would evict it. The state of a long one evicts the code
+/// instead, which each batch has to load again. So each full batch makes the next one larger, by this fraction.
+const GROWTH_DIVISOR: usize = 32;
+const FIRST_BATCH_SIZE: usize = 512;
+const MAX_BATCH_SIZE: usize = 16_384;
 
 /// An observer, and what it has yet to see, in order.
 pub(super) struct Backlog<'a> {
@@ -68,15 +69,14 @@ impl Commit {
 }
 
 impl<'a> Backlog<'a> {
-    pub(super) fn new(observer: &'a mut dyn Observer, partitions: usize, is_from_wire: bool) -> Backlog<'a> {
-        let batch_size = (partitions * BATCH_SIZE_PER_PARTITION).clamp(*BATCH_SIZES.start(), *BATCH_SIZES.end());
+    pub(super) fn new(observer: &'a mut dyn Observer, is_from_wire: bool) -> Backlog<'a> {
         Backlog {
-            batch_size,
+            batch_size: FIRST_BATCH_SIZE,
             is_from_wire,
             wants_stored: observer.wants_stored(),
             observer,
-            unseen: Vec::with_capacity(batch_size),
-            entries: Vec::with_capacity(batch_size),
+            unseen: Vec::with_capacity(FIRST_BATCH_SIZE),
+            entries: Vec::with_capacity(FIRST_BATCH_SIZE),
             committing: SortedSet::new(),
         }
     }
@@ -166,6 +166,9 @@ impl<'a> Backlog<'a> {
 
     #[inline(never)]
     fn catch_up(&mut self) {
+        if self.unseen.len() + self.entries.len() >= self.batch_size {
+            self.batch_size = MAX_BATCH_SIZE.min(self.batch_size + self.batch_size / GROWTH_DIVISOR);
+        }
         let (observer, mut entries) = (&mut *self.observer, self.entries.iter());
         for seen in &self.unseen {
             match *seen {
@@ -226,7 +229,7 @@ mod tests {
         });
         let (id, response) = (RequestId(1), request.error_response(ErrorCode::NotCoordinator));
         let mut seen = Kinds(Vec::new());
-        let mut backlog = Backlog::new(&mut seen, 1, false);
+        let mut backlog = Backlog::new(&mut seen, false);
         for (number, traffic) in [
             (0, Traffic::Asked(id, &request)),
             (0, Traffic::Received(id)),

@@ -201,7 +201,6 @@ impl<'a> World<'a> {
         let zones = names.map(zone).collect();
         let chance_of = |node: &Node| Random::new(seed, &format!("stalls {}", node.id));
         let stalls = Stalls::new(hardware, nodes.iter().map(chance_of));
-        let partitions = scenario.topics.iter().map(|topic| topic.partitions as usize).sum();
         World {
             scenario,
             seed,
@@ -240,7 +239,7 @@ impl<'a> World<'a> {
                 .any(|member| matches!(member.role, Role::Own { .. })),
             cast,
             station,
-            observer: Backlog::new(observer, partitions, scenario.is_judged_from_wire()),
+            observer: Backlog::new(observer, scenario.is_judged_from_wire()),
             woken: 0,
             messages: 0,
             usage: None,
