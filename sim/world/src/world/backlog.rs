@@ -15,9 +15,9 @@ use broker_core::types::{NodeId, Offset, TopicPartition};
 use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
 
 /// A short trial fits in the processor's cache, and a large batch would evict it. The state of a long one evicts the code
-/// instead, which each batch has to load again. So each full batch makes the next one larger, by this fraction.
-const GROWTH_DIVISOR: usize = 32;
-const FIRST_BATCH_SIZE: usize = 512;
+/// instead, which each batch has to load again. So the size doubles after this many full batches.
+const BATCHES_PER_SIZE: usize = 32;
+const FIRST_BATCH_SIZE: usize = 1_024;
 const MAX_BATCH_SIZE: usize = 16_384;
 
 /// An observer, and what it has yet to see, in order.
@@ -26,6 +26,7 @@ pub(super) struct Backlog<'a> {
     observer: &'a mut dyn Observer,
     /// The observer catches up when this many events are waiting.
     batch_size: usize,
+    full_batches: usize,
     unseen: Vec<Seen>,
     /// The lines of the history among that. They come in runs, which are moved in one piece.
     entries: Vec<Entry>,
@@ -72,6 +73,7 @@ impl<'a> Backlog<'a> {
     pub(super) fn new(observer: &'a mut dyn Observer, is_from_wire: bool) -> Backlog<'a> {
         Backlog {
             batch_size: FIRST_BATCH_SIZE,
+            full_batches: 0,
             is_from_wire,
             wants_stored: observer.wants_stored(),
             observer,
@@ -167,7 +169,10 @@ impl<'a> Backlog<'a> {
     #[inline(never)]
     fn catch_up(&mut self) {
         if self.unseen.len() + self.entries.len() >= self.batch_size {
-            self.batch_size = MAX_BATCH_SIZE.min(self.batch_size + self.batch_size / GROWTH_DIVISOR);
+            self.full_batches += 1;
+            if self.full_batches.is_multiple_of(BATCHES_PER_SIZE) {
+                self.batch_size = MAX_BATCH_SIZE.min(2 * self.batch_size);
+            }
         }
         let (observer, mut entries) = (&mut *self.observer, self.entries.iter());
         for seen in &self.unseen {
