@@ -318,9 +318,8 @@ impl World<'_> {
                     id,
                     mut body,
                 }) => {
-                    // The scenario's topics come first: a client that starts at once must not create them with the defaults.
-                    if let Request::Metadata(request) = &mut body {
-                        request.allow_auto_topic_creation &= self.station.has_topics();
+                    if !self.station.has_topics() {
+                        forbid_topic_creation(&mut body);
                     }
                     self.send_request(index, connection, id, body);
                 }
@@ -628,6 +627,15 @@ impl World<'_> {
                 self.queue.push(self.now, WorldEvent::Disk(Box::new(done)));
             }
         }
+    }
+}
+
+/// The scenario's topics come first: a client that starts at once must not create them with the defaults.
+#[cold]
+#[inline(never)]
+fn forbid_topic_creation(request: &mut Request) {
+    if let Request::Metadata(request) = request {
+        request.allow_auto_topic_creation = false;
     }
 }
 
