@@ -319,7 +319,8 @@ impl ApiVersionsResponse {
     pub fn of_version(listener: Listener, version: KafkaVersion) -> ApiVersionsResponse {
         let served = ApiKey::ALL.iter().filter(|api| api.is_offered(listener, version));
         let mut api_keys: Vec<ApiVersion> = served.map(|api| api.version()).collect();
-        sort(&mut api_keys);
+        // Each client of each trial asks, so the shared sort would be too slow.
+        api_keys.sort_unstable_by_key(|api| api.api_key);
         ApiVersionsResponse {
             error: ErrorCode::None,
             api_keys,
