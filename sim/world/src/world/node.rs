@@ -379,7 +379,7 @@ pub(super) struct Alarms {
 
 impl Alarms {
     /// The time of a further alarm, if `deadline` needs one. Nothing rings before `now`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn set(&mut self, deadline: Option<Instant>, clocks: &NodeClocks, now: u64) -> Option<u64> {
         if deadline == self.deadline && self.is_covered {
             return None;

@@ -525,7 +525,6 @@ impl World<'_> {
         }
         let node = self.nodes[from].id;
         let (Message { id, body, .. }, place) = Box::take(message);
-        self.spare_messages.push(place);
         let input = match body {
             Body::Segment(_) => unreachable!("a segment goes to the gateway"),
             Body::Request(body) => Input::Request {
@@ -542,6 +541,7 @@ impl World<'_> {
                 body,
             },
         };
+        self.spare_messages.push(place);
         if received == self.now && self.nodes[to].takes_input(self.now) {
             self.turn(to, input, cost);
         } else {
