@@ -1,7 +1,8 @@
 //! Hands facts and entries to the model and the rules.
 //!
-//! Events that occur for every batch, record or committed offset only reach their own hooks, which keeps their code path short. The rules see
-//! a group's event before the model applies it, so that they can compare it with the state before.
+//! Events that occur for every batch, record or committed offset only reach their own hooks, which keeps their code
+//! path short. The rules see a group's event before the model applies it, so that they can compare it with the state
+//! before.
 
 use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::NodeId;

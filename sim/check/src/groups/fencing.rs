@@ -25,9 +25,11 @@ pub(crate) struct GroupFencing {
 impl GroupFencing {
     #[inline]
     fn check_topic(&self, scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
-        if !self.deleted.is_empty()
-            && (self.deleted).contains(&(scene.node, scene.nodes.life(scene.node), fact.partition.topic))
-        {
+        if self.deleted.is_empty() {
+            return;
+        }
+        let life = scene.nodes.life(scene.node);
+        if self.deleted.contains(&(scene.node, life, fact.partition.topic)) {
             let shape = "a commit was accepted for a deleted topic";
             scene.violation(Check::G3, shape, &group.notes, || {
                 format!("{}, whose topic is deleted", accepted(model, fact))

@@ -216,8 +216,8 @@ impl Rule for CommittedOffsets {
 }
 
 fn check_requested(scene: &mut Scene<'_>, model: &Model, group: &Group, fact: &OffsetCommitted) {
-    let mut namesakes = model.namesakes(fact.partition);
-    if !model.groups.is_reset(fact) && !namesakes.any(|of| group.offsets.may_be_requested(of, fact.offset)) {
+    let may_be_requested = |partition| group.offsets.may_be_requested(partition, fact.offset);
+    if !model.groups.is_reset(fact) && !model.namesakes(fact.partition).any(may_be_requested) {
         let shape = "an offset was stored that nobody had committed";
         scene.violation(Check::G3, shape, &group.notes, || {
             format!("{}, which no consumer had requested", fencing::accepted(model, fact))

@@ -11,7 +11,7 @@ use super::offsets::OffsetCommit;
 use crate::history::At;
 use crate::model::{Model, Scene};
 
-/// What the facts of one commit have in common. It holds until the model changes by another kind of fact.
+/// What the facts of one commit have in common. Any other fact that can change a group discards it.
 pub(crate) struct Commit {
     step: u64,
     coordinator: NodeId,
