@@ -70,12 +70,17 @@ from_npm() {
 install_node() { from_npm "$interop/node" "$installed/node"; }
 install_playwright() { from_npm "$root/tests/browser" "$root/target/browser"; }
 
+go_modules=(scenarios/programs/go tests/interop/{security,deployments,old-clients,libraries/go} tests/packages/projects/go)
+
 install_linters() {
     install_python
     install_node
     install_playwright
     require go go 1
     require actionlint actionlint 1.7
+    # .ci/run lints at the lowest priority, where a download beside the tests can time out in its TLS handshake.
+    local module
+    for module in "${go_modules[@]}"; do go mod download -C "$root/$module"; done
 }
 
 install_docs_tools() {
