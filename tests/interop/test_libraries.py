@@ -8,41 +8,38 @@ import pytest
 from harness import HERE
 
 
-def succeeds(script: str, *arguments: str | Path) -> None:
-    result = subprocess.run([HERE / "libraries" / script, *arguments], capture_output=True, text=True, check=False)
+def succeeds(*arguments: str | Path) -> None:
+    result = subprocess.run([HERE / "libraries" / "run", *arguments], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
 
 
 def test_the_stored_results_are_complete_and_the_recommended_settings_stop_all_losses() -> None:
-    succeeds("run", "check")
+    succeeds("check")
 
 
 def test_the_manual_shows_the_stored_results() -> None:
-    succeeds("run", "table", "--check")
+    succeeds("table", "--check")
 
 
 def test_the_models_agree_with_the_stored_results(tmp_path: Path) -> None:
-    succeeds("run", "compare", "--out", tmp_path)
+    succeeds("compare", "--out", tmp_path)
 
 
 def test_one_real_library_agrees_with_its_model(tmp_path: Path) -> None:
-    succeeds(
-        "run", "compare", "--out", tmp_path, "--fresh", "-l", "librdkafka", "-s", "lost-responses", "-v", "default"
-    )
+    succeeds("compare", "--out", tmp_path, "--fresh", "-l", "librdkafka", "-s", "lost-responses", "-v", "default")
 
 
 def test_a_sample_of_drawn_cells_agrees_with_the_stored_results(tmp_path: Path) -> None:
-    succeeds("run", "draw", "0..30", "--out", tmp_path)
+    succeeds("draw", "0..30", "--out", tmp_path)
 
 
 def test_trial_accepts_and_refuses_the_settings_that_the_libraries_do(tmp_path: Path) -> None:
-    succeeds("run", "settings", "--out", tmp_path)
+    succeeds("settings", "--out", tmp_path)
 
 
 @pytest.mark.timeout(15 * 60)
 def test_all_real_libraries_agree_with_their_models(tmp_path: Path) -> None:
     """Each library's producer and consumer runs in one situation. tests/benches/libraries.sh runs them all."""
-    succeeds("install")
-    succeeds("run", "settings", "--out", tmp_path, "--fresh")
+    succeeds("settings", "--out", tmp_path, "--fresh")
     situations = ["-s", "lost-responses", "coordinator-crash"]
-    succeeds("run", "compare", "--out", tmp_path, "--fresh", *situations, "-v", "default")
+    succeeds("compare", "--out", tmp_path, "--fresh", *situations, "-v", "default")
