@@ -1,11 +1,15 @@
 """Each simulated client library behaves as the real one. libraries/README.md describes the comparison."""
 
+import json
 import subprocess
 from pathlib import Path
 
 import pytest
 
 from harness import HERE
+
+STORED_TRIALS = json.loads((HERE / "libraries" / "results.json").read_text())["trials"]
+LIBRARIES = sorted({trial.split("/")[0] for trial in STORED_TRIALS})
 
 
 def succeeds(*arguments: str | Path) -> None:
@@ -37,9 +41,13 @@ def test_trial_accepts_and_refuses_the_settings_that_the_libraries_do(tmp_path: 
     succeeds("settings", "--out", tmp_path)
 
 
-@pytest.mark.timeout(15 * 60)
-def test_all_real_libraries_agree_with_their_models(tmp_path: Path) -> None:
-    """Each library's producer and consumer runs in one situation. tests/benches/libraries.sh runs them all."""
+def test_each_real_library_accepts_the_settings_that_trial_does(tmp_path: Path) -> None:
     succeeds("settings", "--out", tmp_path, "--fresh")
+
+
+@pytest.mark.timeout(15 * 60)
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_each_real_library_agrees_with_its_model(library: str, tmp_path: Path) -> None:
+    """The library's producer and consumer each run in one situation. tests/benches/libraries.sh runs them all."""
     situations = ["-s", "lost-responses", "coordinator-crash"]
-    succeeds("compare", "--out", tmp_path, "--fresh", *situations, "-v", "default")
+    succeeds("compare", "--out", tmp_path, "--fresh", "-l", library, *situations, "-v", "default")
