@@ -41,13 +41,13 @@ def test_trial_accepts_and_refuses_the_settings_that_the_libraries_do(tmp_path: 
     succeeds("settings", "--out", tmp_path)
 
 
-def test_each_real_library_accepts_the_settings_that_trial_does(tmp_path: Path) -> None:
+def test_real_libraries_accept_and_refuse_the_settings_that_trial_does(tmp_path: Path) -> None:
     succeeds("settings", "--out", tmp_path, "--fresh")
 
 
 @pytest.mark.timeout(15 * 60)
 @pytest.mark.parametrize("library", LIBRARIES)
-def test_each_real_library_agrees_with_its_model(library: str, tmp_path: Path) -> None:
+def test_real_libraries_agree_with_their_models(library: str, tmp_path: Path) -> None:
     """The library's producer and consumer each run in one situation. tests/benches/libraries.sh runs them all."""
     situations = ["-s", "lost-responses", "coordinator-crash"]
     succeeds("compare", "--out", tmp_path, "--fresh", "-l", library, *situations, "-v", "default")
