@@ -1,4 +1,5 @@
-//! The build script of the crates that run real programs. It sets `cfg(virtual_time)` where the supervisor works.
+//! The build script of the crates that depend on the platform. It sets `cfg(virtual_time)` where the supervisor works,
+//! and gives executables a build id on Linux.
 
 use std::env;
 
@@ -10,5 +11,9 @@ fn main() {
     println!("cargo::rustc-check-cfg=cfg(virtual_time)");
     if os == "linux" && matches!(architecture.as_str(), "x86_64" | "aarch64") {
         println!("cargo::rustc-cfg=virtual_time");
+    }
+    if os == "linux" {
+        // Not every GCC asks for a build id. Without one, `trial` hashes its whole executable at each start.
+        println!("cargo::rustc-link-arg=-Wl,--build-id");
     }
 }

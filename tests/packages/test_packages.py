@@ -101,6 +101,14 @@ def test_the_ci_script_hunts(python: Project) -> None:
 
 
 @WHEEL
+@pytest.mark.skipif(sys.platform != "linux", reason="only ELF files have a build id")
+def test_the_command_has_a_build_id(python: Project) -> None:
+    # Without one, each start hashes the whole executable.
+    [executable] = python.folder.glob("tools/lib/*/site-packages/trial_kafka/bin/trial")
+    assert "Build ID" in python.run("readelf --notes", executable)
+
+
+@WHEEL
 def test_the_cluster_ends_when_its_test_is_killed(python):
     # The server inherits the test's descriptors, so `run` returns only when it has ended.
     script = """
