@@ -79,6 +79,17 @@ def test_interop_waits_for_the_stages_that_share_its_tools(tmp_path: Path) -> No
     assert steps.index("comparison with Kafka") < steps.index("interop")
 
 
+@pytest.mark.parametrize(
+    ("stages", "profile", "folder"), [((), "dev", "debug"), (("kafka",), "dev", "debug"), (("full",), "long", "long")]
+)
+def test_the_suites_use_what_was_built(stages: tuple[str, ...], profile: str, folder: str, tmp_path: Path) -> None:
+    outcome = run(tmp_path, *stages, chosen="tests/kafka/compare", action='echo "uses $TRIAL"')
+    commands = re.findall(r"(?m)^called \S+/cargo (?:build|test) .*", outcome.output)
+    profiles = {re.search(r"--profile (\w+)", f"{command} --profile dev")[1] for command in commands}
+    assert profiles == {profile}
+    assert f"uses {tmp_path}/target/{folder}/trial" in outcome.output
+
+
 def test_a_failed_build_ends_the_gate(tmp_path: Path) -> None:
     outcome = run(tmp_path, chosen="cargo build")
     assert (outcome.exit_code, outcome.results["build"]) == (7, "FAILED")
