@@ -85,7 +85,7 @@ def test_interop_waits_for_the_stages_that_share_its_tools(tmp_path: Path) -> No
 def test_the_suites_use_what_was_built(stages: tuple[str, ...], profile: str, folder: str, tmp_path: Path) -> None:
     outcome = run(tmp_path, *stages, chosen="tests/kafka/compare", action='echo "uses $TRIAL"')
     commands = re.findall(r"(?m)^called \S+/cargo (?:build|test) .*", outcome.output)
-    profiles = {re.search(r"--profile (\w+)", f"{command} --profile dev")[1] for command in commands}
+    profiles = {match[1] if (match := re.search(r"--profile (\w+)", command)) else "dev" for command in commands}
     assert profiles == {profile}
     assert f"uses {tmp_path}/target/{folder}/trial" in outcome.output
 
