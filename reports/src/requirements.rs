@@ -1,6 +1,6 @@
 //! What a user asked of a run, and whether it was met, missed or not checked.
 //!
-//! The last line, JUnit, Markdown, JSON and the exit code under `--strict` all derive from [`Requirements`].
+//! The last line, JUnit, Markdown, JSON and the exit code all derive from [`Requirements`].
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ pub struct Requirement {
     pub name: String,
     /// How it ended.
     pub status: Status,
-    /// Why it was missed or not checked.
+    /// Why it was missed, not checked or accepted.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// Whether it was not checked because nothing put it to the test. Another trial can then still meet it, which is not
@@ -109,6 +109,8 @@ pub enum Kind {
 pub enum Status {
     /// It was put to the test, and held.
     Met,
+    /// Whether it holds is not known, and the scenario's `allow` accepts that.
+    Accepted,
     /// Whether it holds is not known.
     NotChecked,
     /// It does not hold.
@@ -271,6 +273,21 @@ impl Requirements {
         }
     }
 
+    /// Accepts the doubts that a scenario's `allow` names. `reasons` has the reason for each, by the requirement's title.
+    ///
+    /// A miss stands, unless it is a weakening's: that only says that the suite has a gap.
+    #[doc(hidden)]
+    pub fn accept(&mut self, reasons: &BTreeMap<String, String>) {
+        for one in &mut self.0 {
+            let is_gap = one.kind == Kind::Weakening && one.status == Status::Missed;
+            if (one.status == Status::NotChecked || is_gap)
+                && let Some(reason) = reasons.get(&one.title())
+            {
+                (one.status, one.reason) = (Status::Accepted, reason.clone());
+            }
+        }
+    }
+
     /// Keeps only those for which `keep` is true.
     pub fn retain(&mut self, keep: impl FnMut(&Requirement) -> bool) {
         self.0.retain(keep);
@@ -318,7 +335,7 @@ impl Requirements {
     #[doc(hidden)]
     pub fn leave_to_other_trials(&mut self) {
         for requirement in &mut self.0 {
-            requirement.is_idle = requirement.status == Status::NotChecked;
+            requirement.is_idle = matches!(requirement.status, Status::NotChecked | Status::Accepted);
         }
     }
 
@@ -373,9 +390,11 @@ impl Listing {
     #[must_use]
     pub fn headline(&self) -> Option<String> {
         let all = |count| counted(count, "requirement");
+        let [met, accepted] = [Status::Met, Status::Accepted].map(|status| self.count(status));
         Some(match (self.count(Status::Missed), self.count(Status::NotChecked)) {
             _ if self.0.is_empty() => return None,
-            (0, 0) => format!("{} met", all(self.0.len() as u64)),
+            (0, 0) if accepted > 0 => format!("{} met, {} accepted", all(met), thousands(accepted)),
+            (0, 0) => format!("{} met", all(met)),
             (0, open) => format!("{} not checked", all(open)),
             (missed, 0) => format!("{} missed", all(missed)),
             (missed, open) => format!("{} missed, {} not checked", all(missed), thousands(open)),
@@ -409,13 +428,16 @@ impl Listing {
             let cells = [
                 Cell::new(scenario),
                 Cell::new(one.title()),
-                Cell::new(one.status).bad_if(one.status != Status::Met),
+                Cell::new(one.status).bad_if(one.status >= Status::NotChecked),
                 Cell::new(&one.reason),
             ];
             table.rows.push(cells.into_iter().skip(first).collect());
         }
-        let totals = [Status::Met, Status::Missed, Status::NotChecked]
-            .map(|status| format!("{} {status}", thousands(self.count(status))));
+        let accepted = (self.count(Status::Accepted) > 0).then_some(Status::Accepted);
+        let statuses = [Status::Met, Status::Missed, Status::NotChecked]
+            .into_iter()
+            .chain(accepted);
+        let totals = Vec::from_iter(statuses.map(|status| format!("{} {status}", thousands(self.count(status)))));
         format!("\n**Requirements:** {}\n\n{}", totals.join(", "), table.markdown())
     }
 }
@@ -453,6 +475,7 @@ impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Status::Met => "met",
+            Status::Accepted => "accepted",
             Status::NotChecked => "not checked",
             Status::Missed => "missed",
         })

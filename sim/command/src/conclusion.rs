@@ -13,13 +13,22 @@ use crate::voice::Voice;
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct StrictArgs {
-    /// Exit with 2 if a requirement was not checked, such as a `forbid` that had nothing to judge, a fault that took no
-    /// effect, or a scenario that was skipped
-    #[arg(long, overrides_with = "strict")]
-    pub strict: bool,
+    /// Exit with 2 if a requirement was not checked. This is the default
+    #[arg(long, overrides_with_all = ["strict", "no_strict"])]
+    strict: bool,
+    /// Pass although a requirement was not checked, such as a `forbid` that had nothing to judge, a fault that touched no
+    /// work, or a scenario that was skipped
+    #[arg(long, overrides_with_all = ["strict", "no_strict"])]
+    no_strict: bool,
 }
 
-/// What a command has found, before `--strict` applies.
+impl StrictArgs {
+    pub fn is_strict(self) -> bool {
+        !self.no_strict
+    }
+}
+
+/// What a command has found, before the requirements that were not checked are counted against it.
 pub struct Conclusion {
     exit: Exit,
     pub requirements: Listing,
@@ -100,8 +109,8 @@ impl Conclusion {
     }
 
     /// Prints the last line, and returns the exit code. Only the commands that repeat a failure may follow.
-    pub fn finish(self, StrictArgs { strict }: StrictArgs, voice: &mut Voice) -> Exit {
-        let (exit, line) = self.decide(strict);
+    pub fn finish(self, strict: StrictArgs, voice: &mut Voice) -> Exit {
+        let (exit, line) = self.decide(strict.is_strict());
         if let Some(line) = line {
             voice.say(terminal(&line));
         }

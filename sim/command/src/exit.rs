@@ -13,8 +13,8 @@ pub enum Exit {
     /// 1: a check was violated, a bound or a measure was not kept, or an anomaly that the scenario expects was found in
     /// none of its trials. From `replay`: the failure was reproduced.
     Violation = 1,
-    /// 2: a trial could not be judged, a hunt or a merge is incomplete, or a rerun failed differently. With `--strict`,
-    /// also a requirement that was not checked.
+    /// 2: a requirement was not checked, a trial could not be judged, a hunt or a merge is incomplete, or a rerun failed
+    /// differently.
     Inconclusive = 2,
     /// 3: one seed gave two different runs.
     NotDeterministic = 3,
@@ -32,8 +32,8 @@ impl Exit {
 Exit codes:
    0  every scenario had its expected outcome
    1  a violation, a missed bound or measure, or an expected anomaly that was never found
-   2  inconclusive: no verdict, an interrupted hunt, a missing shard, or a different failure;
-      with --strict, also a requirement that was not checked
+   2  inconclusive: a requirement that was not checked, no verdict, an interrupted hunt,
+      a missing shard, or a different failure
    3  not deterministic: one seed gave two different runs
    4  no scenario or seed was selected
   64  usage or scenario error

@@ -51,12 +51,16 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     }
     let refusal = folder::check(folder).err();
     if let Some(error) = &refusal
-        && (args.baseline.is_given() || args.strict.strict)
+        && args.baseline.is_given()
     {
         voice.report(error.render());
         return Ok(Exit::Usage);
     }
-    let mut exit = Exit::AsExpected;
+    // The trials of an unfinished run are still drawn, but they are no verdict.
+    let mut exit = match refusal {
+        Some(_) if args.strict.is_strict() => Exit::Usage,
+        _ => Exit::AsExpected,
+    };
     let summary = has_summary.then(|| RunSummary::load(folder)).transpose();
     let mut summary = summary.unwrap_or_else(|error| {
         voice.report(format!(
@@ -168,9 +172,9 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
     Ok(conclude(stored, exit, args, voice))
 }
 
-/// Only `--strict` repeats the stored verdict. `exit` is that of drawing and comparing.
+/// Repeats the stored verdict, unless `--no-strict` asks only for the drawing. `exit` is that of drawing and comparing.
 fn conclude(mut stored: Conclusion, exit: Exit, args: &ReportArgs, voice: &mut Voice) -> Exit {
-    if !args.strict.strict {
+    if !args.strict.is_strict() && !args.baseline.is_given() {
         return exit;
     }
     say_not_checked(&stored.requirements, voice);

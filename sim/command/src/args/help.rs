@@ -44,7 +44,7 @@ const HEADINGS: [(&str, &str); 11] = [
     ),
     (
         "Passing and failing",
-        "allow accept known strict baseline tolerance no-verdict verify verify-every",
+        "allow accept known strict no-strict baseline tolerance no-verdict verify verify-every",
     ),
     ("Shrinking", "shrink-for no-shrink to"),
     ("Events", "trace follow since until"),

@@ -79,7 +79,7 @@ const LABELS: &[(&str, &str, &str)] = &[
     ("met", "A requirement was checked, and held.", "requirements"),
     (
         "not checked",
-        "A requirement was neither met nor missed. `--strict` then exits with 2.",
+        "A requirement was neither met nor missed. The command then exits with 2.",
         "requirements",
     ),
     (

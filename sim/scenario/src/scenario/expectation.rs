@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use reports::account::Count;
 
 use crate::nearest::{did_you_mean, nearest};
+use crate::toml_file::keys::Default::Required;
+use crate::toml_file::keys::{Section, Type, key};
 use crate::toml_file::reader::{Named, Table, Value};
-use crate::toml_file::writer::{inline, text, texts};
+use crate::toml_file::writer::{inline, list, text, texts};
 use crate::verdict::{Check, Weakness};
 
 /// What must come out of every trial of the scenario.
@@ -162,10 +164,63 @@ pub(super) fn forbidden(value: &Value<'_>, expect: &Expectation) -> Vec<String> 
     names
 }
 
-/// Reads `allow`. What is forbidden cannot be allowed as well.
+/// The keys of a table in `allow`.
+pub(super) const ACCEPTED: Section = Section {
+    name: "allow",
+    meaning: "a requirement that may stay not checked; a trial that misses it still fails",
+    rules: &[],
+    keys: &[
+        key(
+            "requirement",
+            Type::String,
+            Required,
+            "its name, as the `not checked:` line prints it: `forbid lost`",
+        ),
+        key("reason", Type::String, Required, "why the team accepts that"),
+    ],
+};
+
+/// Reads the tables in `allow`. [`allowed`] reads its other entries, and reports a value that is no list.
+pub(super) fn accepted(top: &Table<'_>) -> Option<BTreeMap<String, String>> {
+    let entries = top.get("allow").filter(Value::is_list)?.list()?;
+    let read = |entry: &Value<'_>| {
+        let table = entry.table()?;
+        let [requirement, reason] = ["requirement", "reason"].map(|key| {
+            let value = table.required(key)?;
+            let text = value.text()?.trim();
+            if text.is_empty() {
+                value.problem(format!("`{key}` is empty"), "say what is accepted, and why");
+            }
+            Some(text.to_owned())
+        });
+        requirement.zip(reason)
+    };
+    Some(
+        entries
+            .iter()
+            .filter(|entry| entry.is_table())
+            .filter_map(read)
+            .collect(),
+    )
+}
+
+/// Writes `allow`, unless it is empty.
+pub(super) fn write_allowed(names: &[String], accepted: &BTreeMap<String, String>) -> Option<String> {
+    let table =
+        |(title, reason): (&String, &String)| format!("{{ requirement = {}, reason = {} }}", text(title), text(reason));
+    let entries = names.iter().map(|name| text(name)).chain(accepted.iter().map(table));
+    (names.len() + accepted.len() > 0).then(|| list(entries))
+}
+
+/// Reads the names in `allow`. What is forbidden cannot be allowed as well.
 pub(super) fn allowed(value: &Value<'_>, forbid: &[String]) -> Vec<String> {
     let mut names = Vec::new();
-    for value in &value.list().unwrap_or_default() {
+    for value in value
+        .list()
+        .unwrap_or_default()
+        .iter()
+        .filter(|value| !value.is_table())
+    {
         let Some(written) = value.text() else { continue };
         let Some(name) = allowed_id(written).map(str::to_owned) else {
             value.problem(format!("unknown check `{written}`"), allow_hint(written));

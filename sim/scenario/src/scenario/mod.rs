@@ -84,6 +84,7 @@ mod tests;
 
 use core::ops::Range;
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_core::config::Quirks;
@@ -196,13 +197,16 @@ section! {
         key("forbid", List(&Either(&[Count, Check])), Value("[]"),
             "counts that must be 0, and checks that must find nothing, whatever Kafka allows: \
              `forbid = [\"lost\", \"out-of-order\"]`");
+    /// The tables in `allow`: by the title of a requirement, why it need not be checked.
+    accepted: BTreeMap<String, String> => together(expectation::accepted, |_, _| ());
     allow: Vec<String> => value(
         |value| Some(expectation::allowed(value, &forbid)),
-        |names| (!names.is_empty()).then(|| texts(names)),
+        |names| expectation::write_allowed(names, &accepted),
     ),
-        key("allow", List(&Either(&[Check, Word(crate::verdict::Weakness::NAMES)])), Value("[]"),
+        key("allow", List(&Either(&[Check, Word(crate::verdict::Weakness::NAMES), Table(&expectation::ACCEPTED)])),
+            Value("[]"),
             "checks, or weaknesses of Kafka, whose findings are reported but do not fail a trial: \
-             `allow = [\"undelivered-commit\"]`");
+             `allow = [\"undelivered-commit\"]`. A table accepts that a requirement is not checked");
     /// The entries of `at_most` that name counts of records.
     counts_at_most: CountBounds => together(|table| expectation::counts_at_most(table, &forbid), |_, _| ());
     /// The same for `at_least`.

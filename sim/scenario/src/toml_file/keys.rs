@@ -334,6 +334,7 @@ impl Type {
     pub fn section(self) -> Option<&'static Section> {
         self.find(|one| match one {
             Type::Table(section) | Type::Tables(section) | Type::NonEmptyTables(section) => Some(section),
+            Type::List(item) => item.section(),
             _ => None,
         })
     }

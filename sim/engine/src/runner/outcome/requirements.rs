@@ -82,6 +82,7 @@ impl Trial<'_> {
             requirement.trials = Some(1);
             all.set(requirement);
         }
+        all.accept(&self.scenario.accepted);
         all
     }
 
