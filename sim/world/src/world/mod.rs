@@ -154,6 +154,10 @@ pub struct FiredFault {
     pub to: SimTime,
     /// Whether it had a target and took effect.
     pub fired: bool,
+    /// Whether it is an operator's command that succeeded only in part.
+    pub is_partial: bool,
+    /// The nodes that it was aimed at. It is empty for a fault without a target.
+    pub targets: Vec<NodeId>,
 }
 
 /// Runs one trial: everything from the start of the processes to the end.

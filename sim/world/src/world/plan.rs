@@ -3,6 +3,8 @@
 use core::time::Duration;
 
 use super::FiredFault;
+use broker_core::types::NodeId;
+
 use super::event::WorldEvent;
 use super::filters::Filters;
 use super::queue::Queue;
@@ -34,6 +36,10 @@ pub(super) struct Course {
     /// When it ends, if it began later than planned.
     pub(super) ends_at: Option<u64>,
     pub(super) fired: bool,
+    /// Whether its command did only a part of what was asked.
+    pub(super) is_partial: bool,
+    /// The nodes that its targets stood for when it began.
+    pub(super) targets: Vec<NodeId>,
     /// What went wrong with its command.
     pub(super) failure: Option<String>,
     /// It was healed before it began, and will not begin.
@@ -89,6 +95,7 @@ impl Faults {
         let course = &mut self.courses[number];
         let name = &course.name;
         course.fired = !matches!(outcome, Outcome::NoEffect(_));
+        course.is_partial = matches!(outcome, Outcome::Partial(_));
         course.failure = match outcome {
             Outcome::Done => None,
             Outcome::Partial(reason) => Some(format!("{name} succeeded only in part: {reason}")),
@@ -113,6 +120,8 @@ impl Faults {
                 from,
                 to: course.ended.unwrap_or(now.max(from)),
                 fired: course.fired,
+                is_partial: course.is_partial,
+                targets: course.targets.clone(),
             }
         };
         self.courses.iter().zip(&self.plan).map(came_out).collect()

@@ -116,6 +116,7 @@ impl World<'_> {
             .iter()
             .flat_map(|(_, target)| self.resolve(target))
             .collect();
+        self.faults.courses[number].targets = targets.iter().map(|node| self.nodes[*node].id).collect();
         match fault.apply(&mut self.acting(number)) {
             Applied::Nothing => {}
             Applied::AtOnce => self.faults.had_effect(number),
@@ -125,7 +126,7 @@ impl World<'_> {
                     let name = self.faults.courses[number].name.clone();
                     let effect = fault.effect(&self.acting(number));
                     let affects_all = effect == Effect::WrongMetadata || targets.is_empty();
-                    let ids = targets.iter().map(|node| self.nodes[*node].id).collect();
+                    let ids = self.faults.courses[number].targets.clone();
                     self.faults.courses[number].hindered = match effect {
                         Effect::IdleProgram => Vec::new(),
                         _ if affects_all => (0..self.nodes.len()).collect(),
