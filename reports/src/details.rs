@@ -18,6 +18,9 @@ use crate::requirements::Requirements;
 /// Said of a trial in which no client could have been wronged.
 pub const NO_CONTRACT: &str = "no send was promised anything, and nobody got a record";
 
+/// Begins the note that repeats an entry of a scenario's `assumed`.
+pub const ASSUMED: &str = "assumed: ";
+
 /// Causes and figures that the table, the record and `--json` show beside the verdict.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -230,6 +233,11 @@ impl Details {
     #[must_use]
     pub fn checked_line(&self) -> Option<String> {
         self.checked.as_ref().map(Checked::to_string)
+    }
+
+    /// The notes that repeat the scenario's `assumed`, which belong beside any result.
+    pub fn assumptions(&self) -> impl Iterator<Item = &String> {
+        self.notes.iter().filter(|note| note.starts_with(ASSUMED))
     }
 
     /// One line for each weakness of Kafka.

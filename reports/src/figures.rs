@@ -343,7 +343,9 @@ impl Recovery {
                 "records became late long after the fault had ended, so check whether they do without it".to_owned()
             }
             Unfinished::CutOff => "a limit ended the trial first, so raise that limit".to_owned(),
-            Unfinished::Overloaded => "a group cannot keep up with the load even without faults".to_owned(),
+            Unfinished::Overloaded => {
+                "a group cannot keep up with the load even without faults, so add members".to_owned()
+            }
         })
     }
 }

@@ -98,7 +98,7 @@ pub enum Kind {
     Shards,
     /// A weakened setting, which a suite must notice if it does harm.
     Weakening,
-    /// An option of a client library that its model lacks.
+    /// A setting that Trial does not model, or that Kafka refuses.
     Option,
 }
 
@@ -365,6 +365,11 @@ impl Listing {
             .extend(requirements.0.into_iter().map(|one| (scenario.to_owned(), one)));
     }
 
+    /// Removes the requirements that nothing put to the test, since the trials of another shard may.
+    pub fn leave_idle_to_other_shards(&mut self) {
+        self.0.retain(|(_, one)| !one.is_idle);
+    }
+
     #[must_use]
     pub fn count(&self, status: Status) -> u64 {
         self.0.iter().filter(|(_, one)| one.status == status).count() as u64
@@ -384,6 +389,22 @@ impl Listing {
             ));
         }
         lines
+    }
+
+    /// The same, and then how a file accepts such a doubt.
+    #[must_use]
+    pub fn not_checked_text(&self) -> Vec<String> {
+        let mut doubts = self
+            .0
+            .iter()
+            .map(|(_, one)| one)
+            .filter(|one| one.status == Status::NotChecked);
+        let of_file = doubts.find(|one| !matches!(one.kind, Kind::Baseline | Kind::Scenario | Kind::Shards));
+        let hint = of_file.map(|one| {
+            let title = serde_json::Value::from(one.title());
+            format!("  hint: to accept that, write `allow = [{{ requirement = {title}, reason = \"…\" }}]`")
+        });
+        self.not_checked_lines().into_iter().chain(hint).collect()
     }
 
     /// `1 requirement missed, 2 not checked`, or `3 requirements met` if all were. `None` if there are none.

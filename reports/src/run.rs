@@ -219,6 +219,9 @@ impl RunSummary {
     #[must_use]
     pub fn requirements(&self) -> Listing {
         let mut listing = Listing::of_rows(self.scenarios.iter().map(|scenario| &scenario.row));
+        if self.is_single_shard() {
+            listing.leave_idle_to_other_shards();
+        }
         let mut own = self.not_run.clone();
         if !self.missing_shards.is_empty() {
             own.set(Requirement::open(Kind::Shards, "").unknown(self.missing_shards_text().join("; ")));
@@ -232,6 +235,13 @@ impl RunSummary {
     #[must_use]
     pub fn lacks_shards(&self) -> bool {
         self.shards.iter().any(|(_, all)| usize::from(*all) > self.shards.len())
+    }
+
+    /// Whether it is the result of one shard, before any merge.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_single_shard(&self) -> bool {
+        self.lacks_shards() && self.missing_shards.is_empty()
     }
 
     /// The worst word of all scenarios.

@@ -261,10 +261,23 @@ impl SummaryRow {
         missing.map(|one| one.check.as_str()).collect()
     }
 
-    /// What a reader must know whatever the verdict, a sentence each.
+    /// Whether it came out as expected, and no requirement is left unchecked.
+    #[must_use]
+    pub fn has_passed(&self) -> bool {
+        self.verdict.is_as_expected() && self.requirements().not_checked().next().is_none()
+    }
+
+    /// What is odd about the scenario or its trials, a sentence each. None of it is about a requirement: a doubt about one is
+    /// that requirement's status.
+    #[must_use]
+    pub fn remarks(&self) -> Vec<String> {
+        [self.important_notes.clone(), self.coverage.warnings(self.trials)].concat()
+    }
+
+    /// The remarks, unless it has passed. They may explain any other result.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        [self.important_notes.clone(), self.coverage.warnings(self.trials)].concat()
+        if self.has_passed() { Vec::new() } else { self.remarks() }
     }
 
     /// Adds other trials of the same scenario: figures are summed up, the worse verdict and its detail stay.

@@ -84,7 +84,10 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
             columns.figures(&mut text, row);
             let lesson = has_lesson(row).then_some(row.teaches.as_str());
             let (detail, mut lines) = if !is_brief {
-                (row.detail.clone(), [causes(row, length), background(row)].concat())
+                (
+                    row.detail.clone(),
+                    [causes(row, length), background(row, length)].concat(),
+                )
             } else if !row.verdict.is_as_expected() {
                 (row.detail.clone(), causes(row, length))
             } else if lesson.is_some() {
@@ -94,6 +97,9 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
             };
             lines.splice(..0, row.details.checked_line());
             lines.extend(row.figures_line());
+            if length != Length::Full && row.has_passed() {
+                lines.extend(row.details.assumptions().cloned());
+            }
             if !is_brief {
                 lines.extend(row.details.figures.recovery_lines());
             } else if let Some(advice) = row.details.figures.recovery_advice() {
@@ -108,11 +114,15 @@ fn render(rows: &[SummaryRow], width: usize, colour: bool, length: Length) -> St
     }
     totals(&mut text, rows, width, colour);
     for row in rows {
-        for warning in row.warnings() {
+        for warning in if length == Length::Full {
+            row.remarks()
+        } else {
+            row.warnings()
+        } {
             let _ = writeln!(text, "{}", terminal(&format!("warning: {}: {warning}", row.scenario)));
         }
     }
-    for line in Listing::of_rows(rows).not_checked_lines() {
+    for line in Listing::of_rows(rows).not_checked_text() {
         let _ = writeln!(text, "{}", terminal(&line));
     }
     text
@@ -318,10 +328,10 @@ fn causes(row: &SummaryRow, length: Length) -> Vec<String> {
 }
 
 /// How many faults were idle, what groups did, how long records took, and the notes that are not warnings.
-fn background(row: &SummaryRow) -> Vec<String> {
+fn background(row: &SummaryRow, length: Length) -> Vec<String> {
     let latencies = latency::lines(&row.latencies, &row.details.steady_latencies);
     let notes = row.details.notes.iter();
-    let notes = notes.filter(|note| !row.important_notes.contains(note));
+    let notes = notes.filter(|note| length == Length::Full && !row.important_notes.contains(note));
     let notes = notes.map(|note| format!("note: {note}"));
     let (fired, planned) = (row.coverage.faults_fired, row.coverage.faults_planned);
     let faults = (fired < planned).then(|| {
@@ -430,8 +440,8 @@ fn totals(text: &mut String, rows: &[SummaryRow], width: usize, colour: bool) {
     );
     let mut used = line.width();
     let result = |row: &SummaryRow| match row.verdict {
-        Word::Inconclusive => Severity::Disturbed,
-        verdict if verdict.is_as_expected() => Severity::Clean,
+        _ if row.has_passed() => Severity::Clean,
+        verdict if verdict == Word::Inconclusive || verdict.is_as_expected() => Severity::Disturbed,
         _ => Severity::Failed,
     };
     for (severity, words) in [

@@ -1,7 +1,9 @@
 //! The last line and the exit code of every command that has a verdict.
 
 use clap::Args;
+use reports::account::Count;
 use reports::escape::terminal;
+use reports::numbers::{counted, thousands};
 use reports::requirements::{Kind, Listing, Requirement, Requirements, Status};
 use reports::run::RunSummary;
 use sim_drill::output;
@@ -65,6 +67,12 @@ impl Conclusion {
                 .remarks
                 .extend(gains.map(|gains| format!("worse than the baseline, but {gains}")));
         }
+        conclusion.remarks.extend(harm(summary));
+        if summary.is_single_shard() {
+            conclusion
+                .remarks
+                .push("`trial merge` gives the verdict of all shards".to_owned());
+        }
         let mut numbers = summary.build.split(['.', '+']).map(|number| number.parse::<u32>().ok());
         let version = numbers.next().flatten().zip(numbers.next().flatten());
         if version.is_some_and(|version| version < (0, 11)) {
@@ -117,7 +125,7 @@ impl Conclusion {
         exit
     }
 
-    /// A pass without any requirement has no last line, since the table says it all.
+    /// A pass without any requirement or remark has no last line, since the table says it all.
     fn decide(mut self, is_strict: bool) -> (Exit, Option<String>) {
         let [missed, unchecked] = [Status::Missed, Status::NotChecked].map(|status| self.requirements.count(status));
         if is_strict && unchecked > 0 {
@@ -142,7 +150,8 @@ impl Conclusion {
             }
             (_, Some(headline)) if exit == Exit::AsExpected || missed + unchecked > 0 => format!("{word}; {headline}"),
             _ => match exit {
-                Exit::AsExpected => return (exit, None),
+                Exit::AsExpected if remarks.is_empty() => return (exit, None),
+                Exit::AsExpected => word.to_owned(),
                 Exit::Inconclusive => format!("{word}; not everything had a verdict"),
                 _ => format!("{word}; see the error above"),
             },
@@ -151,9 +160,23 @@ impl Conclusion {
     }
 }
 
+/// `37 records lost, 3 skipped`, in all trials of a run, whether or not a scenario forbids that.
+fn harm(summary: &RunSummary) -> Option<String> {
+    let mut parts = Vec::new();
+    for count in [Count::Lost, Count::Skipped, Count::Duplicated] {
+        let accounts = summary.scenarios.iter().map(|one| &one.row.details.account);
+        match accounts.map(|account| account.sum(count).records).sum() {
+            0 => {}
+            records if parts.is_empty() => parts.push(format!("{} {}", counted(records, "record"), count.name())),
+            records => parts.push(format!("{} {}", thousands(records), count.name())),
+        }
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
 /// Says why each of them was not checked.
 pub fn say_not_checked(requirements: &Listing, voice: &mut Voice) {
-    for line in requirements.not_checked_lines() {
+    for line in requirements.not_checked_text() {
         voice.say(terminal(&line));
     }
 }

@@ -6,7 +6,7 @@ use reports::escape::terminal;
 use serde::Serialize;
 use sim_engine::load::files::{Loaded, Survey, load, survey};
 use sim_engine::sweep::failures::counted;
-use sim_scenario::scenario::lint::{run_warnings, warnings};
+use sim_scenario::scenario::lint::{limit_warnings, warnings};
 use sim_scenario::scenario::notes::{Level, notes};
 use sim_scenario::toml_file::error::{Problem, ScenarioError, Severity, render_problems};
 use sim_scenario::toml_file::sources::Sources;
@@ -83,9 +83,9 @@ pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
     voice.end(exit)
 }
 
-/// Warns before the first trial of limits that will cut a scenario off, and of settings that make its results misleading.
+/// Warns before the first trial of limits that will cut a scenario off.
 pub(super) fn warn_of_limits(loaded: &Loaded, voice: &mut Voice) {
-    for problem in run_warnings(&loaded.scenario, &loaded.marks) {
+    for problem in limit_warnings(&loaded.scenario, &loaded.marks) {
         voice.report(terminal(&format!(
             "warning: {}: {}",
             loaded.scenario.name, problem.message

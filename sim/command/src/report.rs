@@ -144,9 +144,7 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
         None => {}
     }
     let stored = match &summary {
-        Some(summary) => {
-            Conclusion::of_run(summary).of_part(summary.lacks_shards() && summary.missing_shards.is_empty())
-        }
+        Some(summary) => Conclusion::of_run(summary).of_part(summary.is_single_shard()),
         // The trials that a run has kept say nothing about its others.
         None if !kept.scenarios.is_empty() => Conclusion::new(stored.or_worse(Exit::Inconclusive), of_trials),
         None => Conclusion::new(stored, of_trials),

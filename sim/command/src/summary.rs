@@ -14,7 +14,10 @@ const TABLE_WIDTH: usize = 120;
 /// The table, the warnings, and what was not checked. Of several scenarios each passing one gets the short form, unless `is_verbose`.
 #[must_use]
 pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String {
-    let rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
+    let mut rows: Vec<SummaryRow> = summary.scenarios.iter().map(|scenario| scenario.row.clone()).collect();
+    for row in rows.iter_mut().filter(|_| summary.is_single_shard()) {
+        row.details.requirements.retain(|one| !one.is_idle);
+    }
     let (width, colour) = (voice.columns().unwrap_or(TABLE_WIDTH), voice.colour());
     let mut text = if is_verbose {
         table(&rows, width, colour)

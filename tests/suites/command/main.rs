@@ -25,6 +25,7 @@ mod cures;
 mod delays;
 mod deployments;
 mod diagnosis;
+mod doubts;
 mod drill_failures;
 mod drill_pages;
 mod drills;
@@ -95,6 +96,7 @@ fn main() -> ExitCode {
         red_jobs::TESTS,
         play::TESTS,
         diagnosis::TESTS,
+        doubts::TESTS,
         report::TESTS,
         figures::TESTS,
         delays::TESTS,

@@ -382,6 +382,7 @@ pub fn scenario(contract: Contract) -> Scenario {
     let more: &[&str] = if copies { &["retry", "dead"] } else { &[] };
     let topics = ["orders"].iter().chain(more);
     Scenario {
+        forbids_loss_by_default: false,
         accepted: Default::default(),
         self_test: true,
         security: None,

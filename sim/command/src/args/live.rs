@@ -11,6 +11,7 @@ use sim_engine::sweep::seed::{Seed, SeedRange};
 use sim_history::units;
 
 use super::SweepArgs;
+use crate::conclusion::StrictArgs;
 use crate::overrides::Overrides;
 
 /// `trial serve`
@@ -44,6 +45,8 @@ pub struct ServeArgs {
     /// For use from a test: print the cluster's addresses as a line of JSON, and stop when stdin has input or is closed
     #[arg(long)]
     pub managed: bool,
+    #[command(flatten)]
+    pub strict: StrictArgs,
     #[command(flatten)]
     pub common: LiveArgs,
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use reports::escape::{relative_path, terminal};
 use reports::findings::{FindingRow, Status};
+use reports::requirements::{self, Kind, NEMESIS, Requirement};
 use reports::run::{FailureSummary, RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use reports::whole;
 use sim_engine::load::files::Loaded;
@@ -15,7 +16,7 @@ use sim_engine::sweep::executor::Finished;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store, keep_finished_in};
 use sim_engine::sweep::summary::{Notes, conclude, summarize};
-use sim_history::verdict::{Word, readable};
+use sim_history::verdict::{Check, Word, readable};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{Scenario, Time};
 
@@ -199,6 +200,19 @@ impl<'a> Findings<'a> {
                     }
                 }
             }
+            let requirements = &mut summary.row.details.requirements;
+            // The file did not ask for it, so only a loss matters.
+            requirements.retain(|one| {
+                let is_default = one.kind == Kind::Forbid && one.name == Check::LostWrite.title();
+                !(scenario.forbids_loss_by_default && is_default) || one.status == requirements::Status::Missed
+            });
+            let has_faults = !scenario.faults.is_empty() || scenario.nemesis.is_some() || hunted.derived.is_some();
+            // Some of Trial's own scenarios are calm on purpose.
+            if !has_faults && !scenario.self_test && scenario.undrawn_faults.is_empty() {
+                let reason = "the hunt had no fault to try; add `[nemesis]` to draw faults from the seed";
+                requirements.set(Requirement::open(Kind::Fault, NEMESIS).idle(reason));
+            }
+            requirements.accept(&scenario.accepted);
             summary.row.derived = hunted.derived.as_ref().map(|searched| searched.table.clone());
             self.list_findings(&mut summary, hunted);
             for (key, failure) in keyed_failures(&mut summary) {

@@ -25,6 +25,7 @@ use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::wall::Stopwatch;
+use sim_history::verdict::Check;
 use sim_programs::virtual_time::VirtualTime;
 use sim_programs::{programs, virtual_time};
 use sim_scenario::scenario::Time;
@@ -121,6 +122,10 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     } else {
         load(args)?
     };
+    // Trial's own scenarios lose records on purpose.
+    for Loaded { scenario, .. } in scenarios.iter_mut().filter(|loaded| !loaded.scenario.self_test) {
+        scenario.forbids_loss_by_default = scenario.forbid_unless_named(Check::LostWrite);
+    }
     let known = known::load(args.known.as_deref(), if args.exec { &scenarios } else { &[] })?;
     let has_known = known.values().any(|accepted| !accepted.is_empty());
     if has_known {
@@ -169,10 +174,6 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
     ));
     for loaded in &scenarios {
         warn_of_limits(loaded, voice);
-        // Faults for real programs are derived from their traffic.
-        if !args.exec {
-            report::missing_faults(&loaded.scenario, voice);
-        }
     }
     voice.flush();
 

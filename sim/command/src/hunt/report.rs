@@ -6,21 +6,9 @@ use reports::numbers::{counted, thousands};
 use reports::run::{RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
 use sim_history::verdict::Check;
-use sim_scenario::scenario::Scenario;
 
 use crate::search::Corpus;
 use crate::voice::Voice;
-
-/// Warns of a scenario in which nothing goes wrong. Some of Trial's own are calm on purpose.
-pub fn missing_faults(scenario: &Scenario, voice: &mut Voice) {
-    if scenario.faults.is_empty() && scenario.nemesis.is_none() && !scenario.self_test {
-        let name = terminal(&scenario.name);
-        voice.report(format!(
-            "warning: {name} has no faults, so the hunt tries only a healthy cluster\n  \
-             hint: add `[nemesis]` to draw faults from the seed (`trial explain nemesis`)"
-        ));
-    }
-}
 
 /// A line for each scenario, and for each weakness of Kafka. What the contract allowed is left to `summary.md`: a
 /// hunt provokes nearly all of it.
@@ -49,10 +37,11 @@ pub fn checked(whole: &RunSummary, voice: &mut Voice) {
     }
 }
 
-/// Earlier findings, and inputs that left a pipeline's main path.
+/// Earlier findings, and what may explain a result other than a pass.
 pub fn warnings(whole: &RunSummary, voice: &mut Voice) {
     for ScenarioSummary { row, .. } in &whole.scenarios {
-        for warning in row.important_notes.iter().chain(row.coverage.pipelines.keys()) {
+        let pipelines = row.coverage.pipelines.keys().filter(|_| !row.has_passed());
+        for warning in row.important_notes.iter().chain(pipelines) {
             voice.say(terminal(&format!("warning: {}: {warning}", row.scenario)));
         }
     }
@@ -90,16 +79,10 @@ pub fn tried(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
         let trials = counted(rows.clone().map(|row| row.trials).sum(), "trial");
         let has_known = rows.flat_map(|row| &row.findings).any(|finding| finding.trials > 0);
         let result = if has_known { "nothing new" } else { "nothing found" };
-        let caveat = if !losses.is_empty() {
-            ", but records were lost"
-        } else if whole
-            .scenarios
-            .iter()
-            .any(|scenario| !scenario.row.coverage.pipelines.is_empty())
-        {
-            ", but mind the warnings about pipelines"
-        } else {
+        let caveat = if losses.is_empty() {
             ""
+        } else {
+            ", but records were lost"
         };
         voice.say(format!("\n{result} in {trials}{caveat}"));
     }
@@ -108,7 +91,7 @@ pub fn tried(whole: &RunSummary, corpus: &Corpus, voice: &mut Voice) {
     }
 }
 
-/// A warning for each kind of loss that has failed no trial, because a setting allows it.
+/// A line for each kind of loss that has failed no trial, because a setting or the file allows it.
 fn excused_losses(row: &SummaryRow) -> impl Iterator<Item = String> {
     row.allowed.iter().filter_map(|allowed| {
         let check = Check::from_name(&allowed.check)?;
@@ -125,10 +108,9 @@ fn excused_losses(row: &SummaryRow) -> impl Iterator<Item = String> {
         }
         let reasons = Vec::from_iter(allowed.reasons.iter().map(String::as_str)).join("; ");
         Some(format!(
-            "warning: {}: {} {fate} ({reasons}); that fails a trial only with `forbid = [\"{}\"]`",
+            "{}: {} {fate} ({reasons})",
             row.scenario,
-            counted(allowed.count, noun),
-            check.name()
+            counted(allowed.count, noun)
         ))
     })
 }

@@ -99,7 +99,10 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
         control_port: args.control_port.unwrap_or(default_control),
         control_bind: control_bind.as_ref().ok().cloned().flatten(),
     });
-    let sweep = SweepArgs::default();
+    let sweep = SweepArgs {
+        strict: args.strict,
+        ..SweepArgs::default()
+    };
     let plan = || {
         let loaded = detached(loaded?.assigned_for_real_clients(&args.common.overrides.assignments, None)?)?;
         control_bind.map_err(PlanError::Host)?;
@@ -240,8 +243,15 @@ fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, bind: IpAddr, voice: &mut Voic
         ));
     }
     // A client that waits for a coordinator needs the reason now, not in the summary.
-    for note in Notes::of(&loaded.scenario, &loaded.marks).important {
-        voice.report(format!("warning: {note}"));
+    if matches!(mode, Some(Mode::Serve(_))) {
+        let notes = Notes::of(&loaded.scenario, &loaded.marks);
+        for note in notes
+            .important
+            .into_iter()
+            .chain(notes.doubts.not_checked().map(|one| one.reason.clone()))
+        {
+            voice.report(format!("warning: {note}"));
+        }
     }
     for unenforced in Unenforced::all(&loaded.scenario, Guests::RealClients) {
         voice.report(format!("warning: {unenforced}"));

@@ -14,7 +14,6 @@ use serde_json::{Value, json};
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::executor::Executor;
 use sim_engine::sweep::keep::meaning;
-use sim_engine::sweep::luck;
 use sim_engine::sweep::pool::in_order;
 use sim_history::units::show_duration;
 use sim_scenario::faults::Target;
@@ -97,7 +96,6 @@ pub(super) fn run(question: &Question, simulator: Simulator, gauge: &Gauge) -> R
     };
     notes.extend(outcome.warnings.iter().map(ToString::to_string));
     notes.extend(outcome.details.requirements.not_checked().map(ToString::to_string));
-    notes.extend(luck::notes(scenario, &outcome.details.requirements));
     let file = download_name(&question.name);
     let faults = case.faults.iter().map(|planned| {
         let mut text = planned.fault.text(&Target::to_string);

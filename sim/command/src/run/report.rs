@@ -13,7 +13,7 @@ use sim_engine::sweep::executor::Trouble;
 use sim_engine::sweep::failures::Failures;
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::report_line;
-use sim_engine::sweep::story::story;
+use sim_engine::sweep::story;
 use sim_engine::sweep::summary::summarize;
 use sim_engine::sweep::tally::Group;
 
@@ -113,15 +113,20 @@ impl Run<'_> {
         publish: &Publish,
         voice: &mut Voice,
     ) {
-        voice.remark(story(outcome));
-        for warning in summary
-            .row
-            .important_notes
-            .iter()
-            .filter(|note| !outcome.details.notes.contains(note))
-        {
-            voice.say(terminal(&format!("warning: {warning}")));
+        voice.remark(story::results(outcome));
+        if self.is_verbose || !summary.row.has_passed() {
+            voice.remark(story::remarks(outcome));
+            let notes = summary.row.important_notes.iter();
+            for warning in notes.filter(|note| !outcome.details.notes.contains(note)) {
+                voice.say(terminal(&format!("warning: {warning}")));
+            }
+        } else {
+            outcome
+                .details
+                .assumptions()
+                .for_each(|note| voice.remark(terminal(note)));
         }
+        say_not_checked(&Listing::of(self.notes[0].doubts.clone()), voice);
         if let Some(comparison) = &publish.comparison {
             voice.say(comparison.text());
         }

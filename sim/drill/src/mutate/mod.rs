@@ -24,7 +24,6 @@ use reports::escape::printable;
 use reports::requirements::{Kind as RequirementKind, Status};
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::runner::outcome::Limit;
-use sim_engine::sweep::luck;
 use sim_history::verdict::Check;
 use sim_scenario::faults::Target;
 use sim_scenario::toml_file::writer::commented;
@@ -151,12 +150,6 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         search.originals.push(run);
     }
     let mut report = Report::new();
-    for (file, run) in suite.iter().zip(&search.originals) {
-        let notes = luck::notes(&file.scenario, &run.requirements).into_iter();
-        report
-            .warnings
-            .extend(notes.map(|note| format!("{}: {note}", file.scenario.name)));
-    }
     let (shard, shards) = options.shard.unwrap_or((1, 1));
     for weakening in weakenings::ALL
         .iter()

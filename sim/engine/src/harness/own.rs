@@ -46,6 +46,7 @@ pub struct Trial {
     pub(super) test: Option<String>,
     pub(super) out: Option<PathBuf>,
     pub(super) keep: Keep,
+    pub(super) is_strict: bool,
 }
 
 /// The scenario. A text is read when all programs are known, because its faults may name them.
@@ -91,6 +92,7 @@ impl Trial {
             test: running_test(),
             out: None,
             keep: Keep::default(),
+            is_strict: true,
         }
     }
 
@@ -260,6 +262,13 @@ impl Trial {
     #[must_use]
     pub fn keep(mut self, keep: Keep) -> Trial {
         self.keep = keep;
+        self
+    }
+
+    /// Lets `assert_pass` pass although a requirement was not checked, as `--no-strict` does.
+    #[must_use]
+    pub fn no_strict(mut self) -> Trial {
+        self.is_strict = false;
         self
     }
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use reports::escape::terminal;
 use reports::numbers::counted;
-use reports::requirements::Requirements;
+use reports::requirements::{Listing, Requirements};
 use reports::run::ScenarioSummary;
 
 use crate::runner::Outcome;
@@ -29,6 +29,8 @@ pub struct Run {
     pub folder: Option<PathBuf>,
     /// What went wrong around it.
     pub(super) troubles: Vec<String>,
+    /// The lines about requirements that were not checked, if the trial is strict.
+    pub(super) doubts: Vec<String>,
     pub(super) replay: String,
 }
 
@@ -39,6 +41,8 @@ pub struct Sweep {
     /// The files of failed trials, by seed.
     pub(super) folders: BTreeMap<u64, PathBuf>,
     pub(super) troubles: Vec<String>,
+    /// The lines about requirements that were not checked, if the trial is strict.
+    pub(super) doubts: Vec<String>,
 }
 
 impl Deref for Run {
@@ -50,13 +54,13 @@ impl Deref for Run {
 }
 
 impl Run {
-    /// Asserts that the trial came out as its scenario expects.
+    /// Asserts that the trial came out as its scenario expects, and that it checked every requirement.
     ///
     /// # Panics
     /// If it did not. The message has the findings, the folder of the files, and the command that reproduces the
     /// failure.
     pub fn assert_pass(&self) -> &Run {
-        let is_good = self.judgement.word.is_as_expected() && self.troubles.is_empty();
+        let is_good = self.judgement.word.is_as_expected() && self.troubles.is_empty() && self.doubts.is_empty();
         assert!(is_good, "{}", self.failure());
         self
     }
@@ -89,10 +93,14 @@ impl Run {
             .lines()
             .map(str::to_owned)
             .chain(self.troubles.clone())
+            .chain(self.doubts.clone())
             .chain(folder)
             .chain(self.folder.as_deref().and_then(report_line));
         let details: String = details.map(|line| terminal(&format!("  {line}")) + "\n").collect();
-        let headline = terminal(&self.judgement.headline());
+        let headline = match self.judgement.word.is_as_expected() && !self.doubts.is_empty() {
+            true => "inconclusive".to_owned(),
+            false => terminal(&self.judgement.headline()),
+        };
         format!("seed {}: {headline}\n{details}{HINT}\n{}", self.seed, self.replay)
     }
 }
@@ -126,13 +134,13 @@ impl Sweep {
         self.summary.row.requirements()
     }
 
-    /// Asserts that all trials came out as the scenario expects.
+    /// Asserts that all trials came out as the scenario expects, and that together they checked every requirement.
     ///
     /// # Panics
     /// If one did not. The message groups the failures by signature, each with its count, share, first seed and
     /// evidence. It ends with the command that reproduces the first one.
     pub fn assert_pass(&self) -> &Sweep {
-        let is_good = self.summary.row.verdict.is_as_expected() && self.troubles.is_empty();
+        let is_good = self.summary.row.verdict.is_as_expected() && self.troubles.is_empty() && self.doubts.is_empty();
         assert!(is_good, "{self}");
         self
     }
@@ -143,6 +151,7 @@ impl fmt::Display for Sweep {
         let row = &self.summary.row;
         let (name, trials) = (terminal(&row.scenario), counted(row.trials, "trial"));
         match self.failed() {
+            0 if row.verdict.is_as_expected() && !self.doubts.is_empty() => write!(f, "{name}: {trials} inconclusive")?,
             0 if row.verdict.is_as_expected() => write!(f, "{name}: {trials} as expected")?,
             0 => writeln!(f, "{name}: {trials} without an anomaly that the scenario expects")?,
             failed => writeln!(f, "{name}: {} of {trials} failed", show_count(failed))?,
@@ -150,9 +159,7 @@ impl fmt::Display for Sweep {
         let failures = Failures::of(core::slice::from_ref(&self.summary));
         f.write_str(&failures.text(|_, seed| self.folders.get(&seed).cloned()))?;
         let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
-        let warnings = warnings.chain(Vec::from_iter(
-            row.requirements().not_checked().map(ToString::to_string),
-        ));
+        let warnings = warnings.chain(Listing::of(row.requirements()).not_checked_text());
         let troubles = self.troubles.iter().map(|trouble| format!("error: {trouble}"));
         for line in row.details.lines().into_iter().chain(warnings).chain(troubles) {
             write!(f, "\n{}", terminal(&line))?;

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use reports::escape::{relative_path, shell_word};
+use reports::requirements::Listing;
 use reports_html::timeline::{self, Command};
 use tracing::dispatcher;
 
@@ -140,8 +141,11 @@ impl Trial {
         let swept = engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
             single = (!is_sweep).then_some(finished);
         });
+        let summary = summarize(&scenario, &notes, &swept.tallies[0], is_sweep, |seed| self.replay(seed));
+        let doubts = Listing::of(summary.row.requirements()).not_checked_text();
         let mut sweep = Sweep {
-            summary: summarize(&scenario, &notes, &swept.tallies[0], is_sweep, |seed| self.replay(seed)),
+            summary,
+            doubts: if self.is_strict { doubts } else { Vec::new() },
             folders: swept
                 .folders
                 .into_iter()
@@ -153,6 +157,7 @@ impl Trial {
             folder: finished.folder.or_else(|| sweep.folders.get(&first).cloned()),
             outcome: finished.outcome,
             troubles: sweep.troubles.clone(),
+            doubts: sweep.doubts.clone(),
             replay: self.replay(first),
         });
         if let Some(run) = run.as_mut().filter(|_| is_inspected) {

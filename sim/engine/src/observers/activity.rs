@@ -1,10 +1,13 @@
-//! When each topic had load, so that a fault that met none does not count as tested.
+//! What the load of a trial did, and where. A requirement is met only if that put it to the test.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
+use std::collections::BTreeSet;
 
-use broker_core::sorted::{IndexedMap, SortedSet};
-use broker_core::types::TopicName;
+use broker_core::client::consumer::Rebalance;
+use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
+use broker_core::types::{NodeId, TopicName, TopicPartition};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::history::SimTime;
 
@@ -19,6 +22,30 @@ pub(crate) struct Activity {
     written: IndexedMap<TopicName, SortedSet<i32>>,
     /// Whether a quota has slowed any client down.
     pub has_throttled: bool,
+    /// The brokers that stored a record, and the consumers that received one.
+    pub busy: SortedSet<NodeId>,
+    members: SortedMap<NodeId, Member>,
+    /// A hash of each topic and key that was sent, until one occurs twice.
+    keys: BTreeSet<u64>,
+    pub has_repeated_key: bool,
+    /// Whether a send succeeded under `acks=0` or `acks=1`.
+    pub has_early_acks: bool,
+    pub has_batches_without_producer_id: bool,
+    pub has_transaction_errors: bool,
+    /// Whether retention has deleted records.
+    pub has_deleted_records: bool,
+    /// How often each broker has truncated each log.
+    truncations: SortedMap<(NodeId, TopicPartition), u32>,
+    /// Whether a power loss met one of the cases in which Trial recovers a log more cautiously than Kafka.
+    pub has_safer_recovery: bool,
+}
+
+/// A member of a consumer group.
+#[derive(Default)]
+struct Member {
+    partitions: usize,
+    /// When each of its rebalances ended, and whether that left it without partitions.
+    rebalances: Vec<(SimTime, bool)>,
 }
 
 impl Activity {
@@ -30,6 +57,47 @@ impl Activity {
             Some(last) if now < *last.end() + AFTER_EFFECT => *last = *last.start()..=now,
             _ => periods.push(now..=now),
         }
+    }
+
+    pub fn keyed(&mut self, topic: &TopicName, key: &[u8]) {
+        if !self.has_repeated_key {
+            self.has_repeated_key = !self.keys.insert(xxh3_64_with_seed(key, xxh3_64(topic.0.as_bytes())));
+        }
+    }
+
+    /// A consumer begins without partitions, whatever its predecessor had.
+    pub fn opened(&mut self, node: NodeId) {
+        self.members.entry(node).or_default().partitions = 0;
+    }
+
+    pub fn rebalanced(&mut self, node: NodeId, rebalance: &Rebalance, now: SimTime) {
+        let member = self.members.entry(node).or_default();
+        match rebalance {
+            Rebalance::Revoked(gone) | Rebalance::Lost(gone) => {
+                member.partitions = member.partitions.saturating_sub(gone.len());
+            }
+            Rebalance::Assigned(new) => {
+                member.partitions += new.len();
+                member.rebalances.push((now, member.partitions == 0));
+            }
+        }
+    }
+
+    /// Whether a node never handled a record, or its latest rebalance had left it without partitions at this time.
+    pub fn is_idle(&self, node: NodeId, time: SimTime) -> bool {
+        let rebalances = self.members.get(&node).map_or(&[][..], |member| &member.rebalances);
+        let latest = rebalances.iter().rfind(|(ended, _)| *ended <= time);
+        !self.busy.contains(&node) || latest.is_some_and(|(_, is_empty)| *is_empty)
+    }
+
+    pub fn truncated(&mut self, node: NodeId, partition: TopicPartition) {
+        *self.truncations.entry((node, partition)).or_default() += 1;
+    }
+
+    /// A second truncation syncs the first one in Trial, but not in Kafka.
+    pub fn lost_power(&mut self, node: NodeId) {
+        let mut truncations = self.truncations.iter();
+        self.has_safer_recovery |= truncations.any(|((broker, _), times)| *broker == node && *times > 1);
     }
 
     /// A record that is read now has waited since the last send, or longer.

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_core::protocol::{ErrorCode, RecordBatch};
+use broker_core::protocol::{Acks, ErrorCode, RecordBatch};
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
-use broker_core::trace::{Event, ReplicaRole};
+use broker_core::trace::{Branch, Event, ReplicaRole, StartCause};
 use broker_core::types::acl::Need;
-use broker_core::types::{Compression, NodeId, Offset, TopicId, TopicName, TopicPartition};
+use broker_core::types::{Compression, NodeId, Offset, ProducerId, TopicId, TopicName, TopicPartition};
 use bytes::Bytes;
 use reports::account::{Account, Cause, Count};
 use reports::details::{Batches, Details, ErrorCount, Errors};
 use reports::permissions::Permissions;
 
 use super::activity::Activity;
-use crate::history::{At, Entry, Observer, SendFailed, SendUnknown, Uid, What};
+use crate::history::{At, Entry, Environment, Observer, SendFailed, SendUnknown, TransactionStep, Uid, What};
 use crate::scenario::Scenario;
 use crate::verdict::cause_of;
 use crate::words::error_name;
@@ -35,8 +35,6 @@ pub(crate) struct Causes {
     appended: IndexedMap<TopicId, Appended>,
     /// The nodes that opened a consumer.
     consumers: SortedSet<NodeId>,
-    /// Those that received a record.
-    served: SortedSet<NodeId>,
     pub activity: Activity,
 }
 
@@ -56,7 +54,7 @@ struct Appended {
 
 impl Observer for Causes {
     #[inline]
-    fn fact(&mut self, _at: At, _node: NodeId, event: &Event) {
+    fn fact(&mut self, _at: At, node: NodeId, event: &Event) {
         match event {
             Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),
             Event::PartitionChanged(fact) => {
@@ -77,13 +75,28 @@ impl Observer for Causes {
             Event::ClientThrottled(_) => self.activity.has_throttled = true,
             // The probe does not compress, and writes when the load is over.
             Event::Appended(appended) if !self.probes.is_empty() && appended.batch.compression() == 0 => {}
-            Event::Appended(appended) if appended.role == ReplicaRole::Leader => {
-                if let Some(topic) = self.topics.get(&appended.partition.topic) {
-                    self.activity.appended(topic, appended.partition.partition.0);
+            Event::Appended(appended) => {
+                let topic = self.topics.get(&appended.partition.topic);
+                if topic.is_some() {
+                    self.activity.busy.insert(node);
                 }
-                let topic = self.appended.entry(appended.partition.topic);
-                topic.or_default().add(&appended.batch);
+                if appended.role == ReplicaRole::Leader {
+                    if let Some(topic) = topic {
+                        self.activity.appended(topic, appended.partition.partition.0);
+                        self.activity.has_batches_without_producer_id |=
+                            appended.batch.producer_id() == ProducerId::NONE && !topic.0.starts_with("__");
+                    }
+                    let topic = self.appended.entry(appended.partition.topic);
+                    topic.or_default().add(&appended.batch);
+                }
             }
+            Event::Truncated(truncated) if self.topics.contains_key(&truncated.partition.topic) => {
+                self.activity.truncated(node, truncated.partition);
+            }
+            Event::LogStartRaised(raised) if matches!(raised.cause, StartCause::Age | StartCause::Size) => {
+                self.activity.has_deleted_records |= self.topics.contains_key(&raised.partition.topic);
+            }
+            Event::Branch(Branch::SegmentsBehindGap) => self.activity.has_safer_recovery = true,
             _ => {}
         }
     }
@@ -94,6 +107,10 @@ impl Observer for Causes {
             What::SendInvoked(record) => {
                 let size = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len) as u64;
                 self.activity.sent(&record.topic, entry.at.time);
+                // The copy in a retry topic has the key of its original.
+                if let (Some(key), None) = (&record.key, &record.hop) {
+                    self.activity.keyed(&record.topic, key);
+                }
                 let bytes = size(&record.key) + size(&record.value);
                 match self.sent.get_mut(&record.topic) {
                     Some(sent) => sent.add(1, bytes),
@@ -112,9 +129,20 @@ impl Observer for Causes {
             What::CommitEnded(commit) if !commit.error.is_ok() => {
                 *self.failed_commits.entry(commit.error).or_default() += 1;
             }
-            What::ConsumerOpened(_) => drop(self.consumers.insert(entry.process)),
+            What::SendsOk(ok) => self.activity.has_early_acks |= ok.acks != Acks::All && self.probes.is_empty(),
+            What::ConsumerOpened(_) => {
+                self.consumers.insert(entry.process);
+                self.activity.opened(entry.process);
+            }
+            What::Notified(rebalance) => self.activity.rebalanced(entry.process, rebalance, entry.at.time),
+            What::Transaction(transactional) => {
+                if let TransactionStep::Ended(_, _, error) | TransactionStep::Failed(error) = &transactional.step {
+                    self.activity.has_transaction_errors |= !error.is_ok();
+                }
+            }
+            What::Environment(Environment::PowerLost { lost_bytes: 1.. }) => self.activity.lost_power(entry.process),
             What::Polled(records) if records.iter().any(|record| !record.is_probe) => {
-                self.served.insert(entry.process);
+                self.activity.busy.insert(entry.process);
                 for run in records.chunk_by(|a, b| a.partition.topic == b.partition.topic) {
                     self.read(run[0].partition.topic, entry.at);
                 }
@@ -134,7 +162,7 @@ impl Causes {
 
     /// A share consumer has acquired records. The history that is derived from the wire has no polls for it.
     pub(crate) fn acquired(&mut self, client: NodeId) {
-        self.served.insert(client);
+        self.activity.busy.insert(client);
     }
 
     /// Errors and compression.
@@ -225,7 +253,7 @@ impl Causes {
         for group in &scenario.workers {
             has_input.insert(&group.name, group.topics.iter().any(was_sent_to));
         }
-        for name in self.served.iter().filter_map(|node| programs.get(node)) {
+        for name in self.activity.busy.iter().filter_map(|node| programs.get(node)) {
             has_input.remove(name);
         }
         let starved = has_input.into_iter().filter(|(_, has_input)| *has_input);

@@ -402,9 +402,18 @@ fn conclude(
     };
     outcome.identities.is_cut_off = length.is_cut_off;
     let activity = &observers.causes.activity;
-    let faults = outcome::faults::injected(scenario, &outcome.plan, &report.faults, activity, &judged.load);
+    let clients = clients(names);
+    let faults = outcome::faults::injected(
+        scenario,
+        &outcome.plan,
+        &report.faults,
+        activity,
+        &judged.load,
+        &clients,
+    );
     let trial = outcome::requirements::Trial {
         faults: &faults,
+        activity,
         scenario,
         outcome: &outcome,
         guests,

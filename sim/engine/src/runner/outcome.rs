@@ -6,6 +6,7 @@ use reports::details::Details;
 use reports::escape::terminal;
 use reports::latency::Latencies;
 use reports::record::{FindingLine, GroupTotals, Measured, RunRecord};
+use reports::requirements::Listing;
 use reports_html::timeline::Timeline;
 
 use super::own_checks::panic_finding;
@@ -17,10 +18,12 @@ use crate::panics::Panic;
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Findings, Ruling};
 
+mod differences;
 pub(super) mod faults;
 mod identities;
 mod judgement;
 pub(super) mod limits;
+mod promises;
 pub(super) mod requirements;
 mod signature;
 mod unenforced;
@@ -140,12 +143,20 @@ impl Outcome {
         }
     }
 
-    /// Asserts that the trial came out as its scenario expects.
+    /// Asserts that the trial came out as its scenario expects, and that it checked every requirement.
     ///
     /// # Panics
     /// If it did not. The message has the findings, and the seed that reproduces them.
     pub fn assert_pass(&self) -> &Outcome {
         if self.judgement.word.is_as_expected() {
+            let doubts = Listing::of(self.details.requirements.clone()).not_checked_text();
+            let doubts = Vec::from_iter(doubts.iter().map(|line| terminal(line)));
+            assert!(
+                doubts.is_empty(),
+                "seed {}: inconclusive\n{}",
+                self.seed,
+                doubts.join("\n")
+            );
             return self;
         }
         let violated = self.findings.kept().iter();

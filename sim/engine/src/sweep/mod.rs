@@ -13,7 +13,6 @@ pub mod identity;
 mod judge;
 pub mod keep;
 #[doc(hidden)]
-pub mod luck;
 pub mod pool;
 pub mod seed;
 pub mod story;

@@ -3,6 +3,8 @@
 use reports::escape::terminal;
 use reports::latency;
 use reports::numbers::decimal;
+use reports::requirements::{Kind, Listing, Status};
+use reports::summary::MeasuredRange;
 use reports::table::Table;
 
 use crate::runner::outcome::{Outcome, Signature, Warning};
@@ -14,6 +16,11 @@ const LISTED: usize = 5;
 
 /// Everything there is to say of a trial besides its verdict, with a newline at the end.
 pub fn story(outcome: &Outcome) -> String {
+    results(outcome) + &remarks(outcome)
+}
+
+/// The part of [`story`] that says what happened, and which requirements were not checked.
+pub fn results(outcome: &Outcome) -> String {
     let account = &outcome.details.account;
     let mut lines = account.sentences();
     // What follows the anomalies is in the headline below.
@@ -30,23 +37,32 @@ pub fn story(outcome: &Outcome) -> String {
         lines.push(format!("busiest: {part}, {percent} % of the time"));
     }
     for measured in &outcome.measures {
-        let word = match measured.is_met {
-            _ if measured.bounds.is_empty() => "taken",
-            Some(true) => "met",
-            Some(false) => "missed",
-            None => continue,
+        let requirement = outcome
+            .details
+            .requirements
+            .get(Kind::Measure, &MeasuredRange::of(measured).0);
+        let word = match requirement.map(|one| one.status) {
+            Some(Status::Met) => "met",
+            Some(Status::Missed) => "missed",
+            Some(Status::NotChecked) => continue,
+            _ => "taken",
         };
         lines.push(format!("measure {word}: {}", measured.evidence));
     }
-    lines.extend(outcome.warnings.iter().filter_map(|warning| match warning {
+    lines.extend(Listing::of(outcome.details.requirements.clone()).not_checked_text());
+    lines.iter().map(|line| terminal(line) + "\n").collect()
+}
+
+/// The rest of [`story`]: what the trial could not see, and how its scenario was read.
+pub fn remarks(outcome: &Outcome) -> String {
+    let warnings = outcome.warnings.iter().filter_map(|warning| match warning {
         Warning::IdleFault(_) | Warning::Unenforced(_) => None,
         Warning::Pipeline(_) => Some(format!("warning: {warning}")),
         Warning::NotChecked(_) => Some(warning.to_string()),
         _ => Some(format!("untested: {warning}")),
-    }));
-    lines.extend(outcome.details.requirements.not_checked().map(ToString::to_string));
-    lines.extend(outcome.details.notes.iter().map(|note| format!("note: {note}")));
-    lines.iter().map(|line| terminal(line) + "\n").collect()
+    });
+    let notes = outcome.details.notes.iter().map(|note| format!("note: {note}"));
+    warnings.chain(notes).map(|line| terminal(&line) + "\n").collect()
 }
 
 fn faults(outcome: &Outcome) -> Vec<String> {

@@ -1,13 +1,13 @@
 //! From the tally of a scenario to its part of the report.
 
+use reports::requirements::{Kind, Requirement, Requirements};
 use reports::run::{FailureSummary, ScenarioSummary};
 use reports::summary::{Expected, SummaryRow};
 
 use super::failures::rank;
-use super::luck;
 use super::tally::Tally;
 use crate::scenario::Scenario;
-use crate::scenario::notes::quick_notes;
+use crate::scenario::notes::{Level, quick_notes};
 use crate::toml_file::reader::Marks;
 use crate::verdict::Check;
 
@@ -15,15 +15,29 @@ use crate::verdict::Check;
 #[derive(Clone, Debug, Default)]
 pub struct Notes {
     pub all: Vec<String>,
-    /// Those that are printed whatever else is left out.
+    /// Those that may explain a result other than a pass.
     pub important: Vec<String>,
+    /// A requirement for each setting that Kafka refuses, or that Trial does not model.
+    pub doubts: Requirements,
 }
 
 impl Notes {
     pub fn of(scenario: &Scenario, marks: &Marks) -> Notes {
         let notes = quick_notes(scenario, marks);
-        let important = notes.iter().filter(|note| note.level.is_warning());
+        let important = notes.iter().filter(|note| note.level == Level::Important);
+        let mut doubts = Requirements::default();
+        for note in &notes {
+            if let Some(setting) = note.doubtful_setting() {
+                let edit = match note.level {
+                    Level::NotModelled => "remove it",
+                    _ => "change it, or set `deployable = false`",
+                };
+                doubts.set(Requirement::open(Kind::Option, setting).unknown(format!("{note}; {edit}")));
+            }
+        }
+        doubts.accept(&scenario.accepted);
         Notes {
+            doubts,
             all: notes.iter().map(ToString::to_string).collect(),
             important: important.map(ToString::to_string).collect(),
         }
@@ -79,18 +93,13 @@ pub fn summarize(
             measures: tally.measures.clone().into_iter().collect(),
             latencies: tally.latencies.clone(),
             expected: expected.collect(),
-            important_notes: notes
-                .important
-                .iter()
-                .cloned()
-                .chain(advice(scenario, tally))
-                .chain(luck::notes(scenario, &tally.details.requirements))
-                .collect(),
+            important_notes: notes.important.iter().cloned().chain(advice(scenario, tally)).collect(),
             coverage: tally.coverage.clone(),
             details: tally.details.clone(),
             ..SummaryRow::new(&scenario.name)
         },
     };
+    summary.row.details.requirements.merge(notes.doubts.clone());
     conclude(&mut summary);
     summary
 }

@@ -8,7 +8,7 @@ use sim_scenario::faults::PlannedFault;
 use sim_scenario::faults::add_brokers::AddBrokers;
 use sim_scenario::faults::trigger::Counted;
 use sim_scenario::scaled::scaled;
-use sim_scenario::scenario::{Expectation, RateChange, Scenario, Time, Transactions};
+use sim_scenario::scenario::{RateChange, Scenario, Time, Transactions};
 
 use super::attempt::{Attempt, Sender};
 use super::catalog::disks::with_ext4;
@@ -130,12 +130,7 @@ impl Derived {
 /// These checks only warn unless a file forbids them, and a hunt would pass. A file that names one has its way.
 fn forbid_late_failures(scenario: &mut Scenario) {
     for check in [Check::LateFailure, Check::StuckCommit] {
-        let name = check.id().to_owned();
-        let is_expected = matches!(&scenario.expect, Expectation::Finds(names) if names.contains(&name));
-        let is_bounded = scenario.at_most.contains_key(&check) || scenario.at_least.contains_key(&check);
-        if !is_expected && !is_bounded && !scenario.allow.contains(&name) && !scenario.forbid.contains(&name) {
-            scenario.forbid.push(name);
-        }
+        scenario.forbid_unless_named(check);
     }
 }
 

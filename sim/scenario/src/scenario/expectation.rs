@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use reports::account::Count;
 
+use super::Scenario;
 use crate::nearest::{did_you_mean, nearest};
 use crate::toml_file::keys::Default::Required;
 use crate::toml_file::keys::{Section, Type, key};
@@ -47,6 +48,28 @@ impl Expectation {
             Expectation::Pass => text("pass"),
             Expectation::Finds(names) => texts(names),
         }
+    }
+}
+
+impl Scenario {
+    /// Adds a check to `forbid`, unless the file says what to make of it or of its count. Returns whether it did.
+    #[doc(hidden)]
+    pub fn forbid_unless_named(&mut self, check: Check) -> bool {
+        let bounded = self.at_most.keys().chain(self.at_least.keys()).map(|check| check.id());
+        let counts = self
+            .counts_at_most
+            .keys()
+            .chain(self.counts_at_least.keys())
+            .map(|count| count.key());
+        let listed = self.expect.names().iter().chain(&self.forbid).chain(&self.allow);
+        let mut names = listed.map(String::as_str).chain(bounded).chain(counts);
+        let is_named = names.any(|name| {
+            name == check.id() || Count::from_name(name).is_some_and(|count| count.checks().contains(&check.id()))
+        });
+        if !is_named {
+            self.forbid.push(check.id().to_owned());
+        }
+        !is_named
     }
 }
 

@@ -47,28 +47,13 @@ pub fn warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
 /// Those of the warnings that say that a limit will cut trials off.
 #[must_use]
 pub fn limit_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
-    quick_warnings(scenario, marks, |lint| lint.limits())
-}
-
-/// Those that a run repeats, because its results are easily misread without them.
-#[doc(hidden)]
-#[must_use]
-pub fn run_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
-    quick_warnings(scenario, marks, |lint| {
-        lint.limits();
-        lint.uneven_load();
-        lint.idle_retention();
-    })
-}
-
-fn quick_warnings(scenario: &Scenario, marks: &Marks, rules: fn(&mut Lint<'_>)) -> Vec<Problem> {
     Sample::quick(scenario, marks).problems(|scenario, marks| {
         let mut lint = Lint {
             scenario,
             marks,
             found: Vec::new(),
         };
-        rules(&mut lint);
+        lint.limits();
         lint.found
     })
 }

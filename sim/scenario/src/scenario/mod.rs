@@ -207,6 +207,8 @@ section! {
             Value("[]"),
             "checks, or weaknesses of Kafka, whose findings are reported but do not fail a trial: \
              `allow = [\"undelivered-commit\"]`. A table accepts that a requirement is not checked");
+    /// Whether a hunt has added `lost-write` to `forbid`.
+    forbids_loss_by_default: bool => derived(false);
     /// The entries of `at_most` that name counts of records.
     counts_at_most: CountBounds => together(|table| expectation::counts_at_most(table, &forbid), |_, _| ());
     /// The same for `at_least`.
@@ -320,8 +322,8 @@ section! {
     faults: Vec<PlannedFault> => tables(faults::read, faults::write),
         key("faults", Tables(&FAULT), Value("[]"), "scripted faults, which begin at a given time or on a trigger");
     nemesis: Option<NemesisSpec> => optional(
-        |table| NemesisSpec::read(table, duration, !programs.is_empty()),
-        |spec| spec.write(duration, !programs.is_empty()),
+        |table| NemesisSpec::read(table, duration, !programs.is_empty(), self_test),
+        |spec| spec.write(duration, !programs.is_empty(), self_test),
     ),
         key("nemesis", Table(&nemesis::NEMESIS), Words("none: only the fixed faults"),
             "random faults, which differ from seed to seed");

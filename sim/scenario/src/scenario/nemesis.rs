@@ -12,7 +12,7 @@ use crate::toml_file::writer::Written;
 
 section! {
     /// How the nemesis behaves.
-    pub struct NemesisSpec(whole: Duration, has_programs: bool) is NEMESIS {
+    pub struct NemesisSpec(whole: Duration, has_programs: bool, is_self_test: bool) is NEMESIS {
         name: "nemesis",
         meaning: "random faults, which differ from seed to seed",
         rules: &[],
@@ -21,8 +21,8 @@ section! {
     start: Duration => plain().or(default_start(whole)),
         key("start", Duration, Value("\"5s\""),
             "when it begins; by default no later than after a tenth of the scenario");
-    stop: Duration => plain().or(whole),
-        key("stop", Duration, Words("the end of the scenario's duration"),
+    stop: Duration => plain().or(if is_self_test { whole } else { default_stop(start, whole) }),
+        key("stop", Duration, Words("25 s before the end of `duration`, but no earlier than halfway from `start`; with `self_test`, at the end"),
             "when it stops starting faults, and ends active ones");
     /// The gaps are exponentially distributed.
     interval: Duration,
@@ -46,6 +46,11 @@ section! {
 /// A short scenario would be over before its first fault.
 fn default_start(whole: Duration) -> Duration {
     NEMESIS.default_of("start", |value| value.duration()).min(whole / 10)
+}
+
+/// A recovery can be measured only while the load lasts. This leaves time to fence a broker and to drain the backlog.
+fn default_stop(start: Duration, whole: Duration) -> Duration {
+    whole - (whole.saturating_sub(start) / 2).min(Duration::from_secs(25))
 }
 
 /// How often each kind of fault is drawn, relative to the others.

@@ -4,7 +4,6 @@
 //! tells where Trial chose for the user, or allows what Kafka does not.
 
 mod refused;
-mod safer;
 mod unmodelled;
 
 use core::fmt;
@@ -34,9 +33,11 @@ pub struct Note {
 /// How much a note matters, most important first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Level {
-    /// The result is easily misread without it. Always show it.
+    /// The result is easily misread without it.
     Important,
-    /// Kafka would refuse a setting. Always show it.
+    /// A setting would have an effect on Kafka, and has none in a trial.
+    NotModelled,
+    /// Kafka would refuse a setting.
     Refused,
     /// Settings have no effect in a trial.
     Ignored,
@@ -45,11 +46,24 @@ pub enum Level {
 }
 
 impl Level {
-    /// Whether a note of this level is shown as a warning, wherever the scenario is run or linted.
+    /// Whether a note of this level is a warning of `trial lint`.
     #[must_use]
     pub fn is_warning(self) -> bool {
         self <= Level::Refused
     }
+}
+
+impl Note {
+    /// The setting that it is about, if a trial with that setting says nothing about Kafka.
+    #[must_use]
+    pub fn doubtful_setting(&self) -> Option<&str> {
+        matches!(self.level, Level::NotModelled | Level::Refused).then(|| setting(&self.problem))
+    }
+}
+
+/// Each message about a setting names that first.
+fn setting(problem: &Problem) -> &str {
+    problem.message.split('`').nth(1).unwrap_or_default()
 }
 
 impl fmt::Display for Note {
@@ -89,10 +103,9 @@ fn notes_of(sample: &Sample, scenario: &Scenario, marks: &Marks) -> Vec<Note> {
     add(Level::Important, sample.problems_of_any_seed(transaction_topic));
     add(Level::Important, sample.problems_of_any_seed(share_state_topic));
     add(Level::Important, sample.problems_of_any_seed(inferred_broker_ids));
-    add(Level::Important, sample.problems_of_any_seed(safer::claims));
-    add(Level::Important, unmodelled::with_effect(marks));
     add(Level::Important, assumptions(scenario, marks));
     add(Level::Important, degraded(scenario, marks).into_iter().collect());
+    add(Level::NotModelled, unmodelled::with_effect(marks));
     let refused = sample.problems_of_any_seed(refused::settings);
     let (refused, on_purpose) = match scenario.deployable {
         true => (refused, None),
@@ -110,7 +123,7 @@ fn assumptions(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let note = |(index, sentence)| {
         Problem::new(
             place(marks, &format!("assumed.{index}")),
-            format!("assumed: {sentence}"),
+            format!("{}{sentence}", reports::details::ASSUMED),
         )
     };
     scenario.assumed.iter().enumerate().map(note).collect()
@@ -161,8 +174,7 @@ fn draws(drawn: &[DrawnKey]) -> Option<Problem> {
 
 /// One note in place of the warnings about values that Kafka refuses.
 fn not_deployable(refused: &[Problem], marks: &Marks) -> Option<Problem> {
-    // Each message names its setting first.
-    let keys: BTreeSet<&str> = refused.iter().filter_map(|it| it.message.split('`').nth(1)).collect();
+    let keys: BTreeSet<&str> = refused.iter().map(setting).collect();
     let keys = Vec::from_iter(keys).join("`, `");
     let message = format!("not deployable: Kafka refuses this scenario's `{keys}`");
     (!refused.is_empty()).then(|| Problem::new(place(marks, "deployable"), message))

@@ -228,7 +228,7 @@ impl Scenario {
     pub fn case(&self, seed: u64) -> Cow<'_, Scenario> {
         match &self.cases {
             None => Cow::Borrowed(self),
-            Some(cases) => Cow::Owned(self.with_samples_in(Scenario {
+            Some(cases) => Cow::Owned(self.completed(Scenario {
                 name: self.name.clone(),
                 quirks: self.quirks.clone(),
                 quirk_set: self.quirk_set,
@@ -245,8 +245,11 @@ impl Scenario {
         }
     }
 
-    /// A case is read from the text alone, without the files of `values_file` and `schemas`.
-    fn with_samples_in(&self, mut case: Scenario) -> Scenario {
+    /// A case is read from the text alone, without the files of `values_file` and `schemas`, and without a hunt's defaults.
+    fn completed(&self, mut case: Scenario) -> Scenario {
+        if self.forbids_loss_by_default {
+            case.forbid_unless_named(crate::verdict::Check::LostWrite);
+        }
         for (group, loaded) in case.producers.iter_mut().zip(&self.producers) {
             if group.values_file.is_some() && loaded.values_file.is_none() {
                 group.take_samples(loaded.values.clone());

@@ -70,6 +70,12 @@ impl Series {
         Some(Trial::new(self, &exact).recoveries_of(name))
     }
 
+    /// Whether a reader cannot keep up with its load, even without faults.
+    pub(super) fn is_overloaded(&self, name: &str) -> bool {
+        let exact = self.exact();
+        Trial::new(self, &exact).lag(name).is_some_and(|lag| lag.is_overloaded)
+    }
+
     /// The recoveries of all readers and topics.
     pub(super) fn all_recoveries(&self) -> Vec<Recovery> {
         Trial::new(self, &self.exact()).all_recoveries()

@@ -1,5 +1,6 @@
 //! Evaluates a scenario's measure on a trial's exact values.
 
+mod backlog;
 mod doubts;
 mod left_out;
 mod miss;
@@ -110,8 +111,13 @@ impl Series {
         {
             is_met = None;
             evidence = match doubt {
-                Doubt::OpenBreach(last) => format!("{what} was {} when its period ended{wanted}", shown(last.value)),
-                Doubt::LeftOut => evidence + ", which could have broken the bound",
+                Doubt::OpenBreach(last) => {
+                    format!(
+                        "{what} was {} when its period ended{wanted}; lengthen that",
+                        shown(last.value)
+                    )
+                }
+                Doubt::LeftOut => evidence + ", which could have broken the bound; bound `on_time` instead",
                 Doubt::Hidden(reason) => format!("{evidence}; {reason}"),
             };
         }

@@ -1,8 +1,10 @@
-//! Which of a scenario's faults a trial put to the test: those that took effect, and met load.
+//! Which of a scenario's faults a trial put to the test: those that took effect, met load, and hit a node with work.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
 
+use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
 use reports::account::Cause;
 use reports::requirements::{Kind, NEMESIS, Requirement};
 
@@ -34,8 +36,10 @@ pub(in crate::runner) struct Injected<'a> {
     pub kind: &'static str,
     /// Its index in the scenario's `faults`, unless the nemesis drew it.
     entry: Option<usize>,
-    /// Whether it could change anything, given load.
-    has_effect: bool,
+    /// Why it tested nothing, whatever the load, and the edit that changes that.
+    why_idle: Option<&'static str>,
+    /// The programs whose instances it was aimed at.
+    pub programs: Vec<&'a str>,
     /// The topics whose load it met.
     pub topics: Vec<&'a str>,
 }
@@ -47,6 +51,7 @@ pub(in crate::runner) fn injected<'a>(
     results: &'a [FiredFault],
     activity: &'a Activity,
     load: &'a OfferedLoad,
+    clients: &'a SortedMap<NodeId, String>,
 ) -> Vec<Injected<'a>> {
     let mut injected = Vec::new();
     let surroundings = scenario.surroundings(&[]);
@@ -81,19 +86,38 @@ pub(in crate::runner) fn injected<'a>(
         topics.extend(unsent.map(|unsent| unsent.topic.as_str()));
         topics.dedup();
         topics.retain(|topic| reaches(scenario, activity, &planned.fault, topic, &(fired.from..=until)));
+        let programs = Vec::from_iter(
+            fired
+                .targets
+                .iter()
+                .filter_map(|node| Some(clients.get(node)?.as_str())),
+        );
         let is_idle_quota = planned.fault.of_kind::<SetQuota>().is_some() && !activity.has_throttled;
-        let has_effect = !is_idle_quota && planned.fault.never_fires(&surroundings).is_none();
+        let why_idle = if is_idle_quota {
+            Some("no client was throttled; lower the quota, or correct its client id or user")
+        } else if planned.fault.never_fires(&surroundings).is_some() {
+            Some("it can have no effect; `trial lint` says what to change")
+        } else if slows_no_work(scenario, &planned.fault, &programs) {
+            Some("it multiplies a `processing` of 0; give the workers a `processing` time")
+        } else if fired.is_partial {
+            Some("its command succeeded only in part; leave out what the cluster refused")
+        } else if !topics.is_empty() && hits_only_idle_nodes(scenario, activity, &planned.fault, fired, clients) {
+            Some("its target had no work; aim it at a member that has partitions, or at a partition's leader")
+        } else {
+            None
+        };
         // The heal at `duration` ends a fault that has only just begun.
         let healed = SimTime::after(scenario.duration);
         let is_cut_short = is_lasting && fired.to >= healed && fired.to < fired.from + ONSET;
-        if !has_effect || is_cut_short && planned.occasions.when.is_none() {
+        if why_idle.is_some() || is_cut_short && planned.occasions.when.is_none() {
             topics.clear();
         }
         injected.push(Injected {
             fired,
             kind: planned.fault.entry().key.name,
             entry,
-            has_effect,
+            why_idle,
+            programs,
             topics,
         });
     }
@@ -102,6 +126,44 @@ pub(in crate::runner) fn injected<'a>(
 
 fn targets(fault: &Fault) -> impl Iterator<Item = &Target> {
     fault.targets().into_iter().flat_map(|(_, target)| target.each())
+}
+
+fn slows_no_work(scenario: &Scenario, fault: &Fault, programs: &[&str]) -> bool {
+    let takes_no_time =
+        |name: &&str| (scenario.workers.iter()).any(|one| one.name == *name && one.processing.is_zero());
+    fault.of_kind::<SlowProgram>().is_some() && programs.iter().all(takes_no_time)
+}
+
+/// Whether a fault was aimed only at readers without records, and at brokers with neither records nor a vote.
+fn hits_only_idle_nodes(
+    scenario: &Scenario,
+    activity: &Activity,
+    fault: &Fault,
+    fired: &FiredFault,
+    clients: &SortedMap<NodeId, String>,
+) -> bool {
+    /// These need traffic at both of their ends.
+    const BETWEEN_NODES: [&str; 6] = ["partition", "link", "one_way", "drop", "hold", "load_balancer"];
+    let kind = fault.entry().key.name;
+    // An operation, such as adding a broker, gives its target work.
+    if fault.is_over_at_once() && kind != "restart" {
+        return false;
+    }
+    let is_idle = |node: &NodeId| {
+        let is_judged = match clients.get(node) {
+            Some(name) => {
+                scenario.workers.iter().any(|workers| workers.name == *name)
+                    || scenario.consumers.iter().any(|consumers| consumers.name == *name)
+            }
+            None => !scenario.admits_real_clients() && !scenario.cluster.voter_ids().contains(&node.0),
+        };
+        is_judged && activity.is_idle(*node, fired.from)
+    };
+    let mut nodes = fired.targets.clone();
+    if BETWEEN_NODES.contains(&kind) && targets(fault).any(|target| matches!(target, Target::Client(_))) {
+        nodes.retain(|node| clients.contains_key(node));
+    }
+    !nodes.is_empty() && nodes.iter().all(is_idle)
 }
 
 /// The topic that an operation changes, if it is about a single one.
@@ -140,11 +202,8 @@ fn reaches(
             Target::Client(instance) => {
                 let name = instance.split('/').next().unwrap_or(instance);
                 if let Some(workers) = scenario.workers.iter().find(|workers| workers.name == name) {
-                    let takes_time = !workers.processing.is_zero() || workers.service.is_some();
                     let uses_topic = workers.subscription().chain(workers.outputs()).any(|own| own == topic);
-                    (uses_topic || workers.pattern.is_some())
-                        && runs_during(workers.start, workers.stop, period)
-                        && (takes_time || fault.of_kind::<SlowProgram>().is_none())
+                    (uses_topic || workers.pattern.is_some()) && runs_during(workers.start, workers.stop, period)
                 } else if let Some(producers) = scenario.producers.iter().find(|producers| producers.name == name) {
                     // Its last sends may still be open.
                     let from = period.start().since(SimTime::after(ONSET));
@@ -205,30 +264,37 @@ impl Injected<'_> {
 pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Vec<Requirement> {
     let result = |name: String, entry: Option<usize>, why_idle: &str| {
         let requirement = Requirement::open(Kind::Fault, name);
-        let own = injected.iter().filter(|fault| fault.entry == entry && fault.has_effect);
-        match own.map(|fault| !fault.topics.is_empty()).max() {
-            Some(true) => requirement.met(),
-            Some(false) => requirement
-                .idle("it met no load: once it was in effect, no record that it could affect was sent or read"),
-            None => requirement.idle(why_idle),
+        let mut own = injected.iter().filter(|fault| fault.entry == entry);
+        if own.clone().any(|fault| !fault.topics.is_empty()) {
+            return requirement.met();
         }
+        let without_load =
+            "it met no load, since no record that it could affect was sent or read; move it to a time with load";
+        requirement.idle(
+            own.next()
+                .map_or(why_idle, |fault| fault.why_idle.unwrap_or(without_load)),
+        )
     };
     let undrawn = &scenario.undrawn_faults;
     let mut requirements = Vec::from_iter(undrawn.iter().map(|(index, kind)| {
         let name = index.map_or(NEMESIS.to_owned(), |index| format!("{} ({kind})", index + 1));
-        Requirement::open(Kind::Fault, name).idle("no seed drew it")
+        Requirement::open(Kind::Fault, name).idle("no seed drew it; run more seeds, or raise `sometimes`")
     }));
     let in_file = (0..).filter(|index| undrawn.iter().all(|(other, _)| *other != Some(*index)));
     for ((entry, planned), index) in scenario.faults.iter().enumerate().zip(in_file) {
         let why_idle = match planned.occasions.when {
-            Some(_) => "its trigger never fired, or it had no effect",
-            None => "it never took effect",
+            Some(_) => "its trigger never fired, or it had no effect; change its `when`, or run more seeds",
+            None => "it never took effect; change its target or its time",
         };
         let name = format!("{} ({})", index + 1, planned.fault.entry().key.name);
         requirements.push(result(name, Some(entry), why_idle));
     }
     if let Some(nemesis) = &scenario.nemesis {
-        let mut drawn = result(NEMESIS.to_owned(), None, "no drawn fault took effect");
+        let mut drawn = result(
+            NEMESIS.to_owned(),
+            None,
+            "no drawn fault took effect; shorten its `interval`, or run more seeds",
+        );
         let weighted = nemesis.weights.iter().filter(|(_, weight)| *weight > 0);
         drawn.fault_kinds = weighted.map(|(kind, _)| kind.weight.name.to_owned()).collect();
         requirements.push(drawn);

@@ -223,9 +223,9 @@ pub(super) fn amount(scenario: &Scenario, seen: Seen<'_>, count: Count) -> (Amou
         records += amount.records;
         if !amount.is_exact && doubt.is_none() {
             doubt = Some(if scenario.is_judged_from_wire() {
-                format!("the wire does not show all of it for {name}")
+                format!("the wire does not show all of it for {name}; declare a pipeline instead")
             } else {
-                format!("the trial ended before all of it was known for {name}")
+                format!("the trial ended before all of it was known for {name}; raise `settle`")
             });
         }
     }
@@ -234,12 +234,15 @@ pub(super) fn amount(scenario: &Scenario, seen: Seen<'_>, count: Count) -> (Amou
         if scenario.is_judged_from_wire() {
             doubt = Some("the wire does not show what a program processes; a pipeline checks its outputs".to_owned());
         } else if let Some(group) = groups.find(|group| !seen.account.groups.contains_key(*group)) {
-            doubt = Some(format!("group {group} never began to work"));
+            doubt = Some(format!("group {group} never began to work; let it start earlier"));
         }
     }
     // Any other count only grows, but the groups might have caught up.
     if count == Count::Remaining && seen.is_cut_off {
-        return (Amount::UNKNOWN, Some("a limit ended the trial".to_owned()));
+        return (
+            Amount::UNKNOWN,
+            Some("a limit ended the trial; raise it in `[limits]`".to_owned()),
+        );
     }
     match doubt {
         Some(_) => (Amount::at_least(records), doubt),

@@ -13,8 +13,9 @@ use super::faults::{self, Injected};
 use super::limits::amount;
 use super::unenforced::{Guests, has_keys, why_unenforced};
 use super::unmodelled::{unmodelled_options, why_unmodelled};
-use super::{Judgement, Limit, Limited, Outcome};
+use super::{Judgement, Limit, Limited, Outcome, Warning};
 use crate::history::SimTime;
+use crate::observers::activity::Activity;
 use crate::scenario::measures::{Quantity, Whose};
 use crate::scenario::places::input_name;
 use crate::scenario::{Measure, Scenario};
@@ -30,6 +31,8 @@ const PIPELINE_CHECKS: [Check; 6] = [
     Check::WrongAggregate,
 ];
 
+const NOTHING_SENT: &str = "no record was sent; add a producer";
+
 /// A trial that has been judged.
 pub(in crate::runner) struct Trial<'a> {
     pub scenario: &'a Scenario,
@@ -42,6 +45,7 @@ pub(in crate::runner) struct Trial<'a> {
     /// Whether each invariant held, by its index.
     pub invariants: &'a std::collections::BTreeMap<usize, Option<bool>>,
     pub faults: &'a [Injected<'a>],
+    pub activity: &'a Activity,
 }
 
 /// Why a requirement that was not missed is not met either.
@@ -89,11 +93,10 @@ impl Trial<'_> {
     fn limit(&self, limit: &Limit) -> Requirement {
         let miss = limit.miss(self.scenario, self.outcome.seen(), self.undecided.is_none());
         let subjects = self.subjects(limit, miss.is_some());
-        let mut result = decide(
-            limit.open(),
-            miss,
-            self.evidence(limit).and_then(|()| self.is_modelled(limit)),
-        );
+        let evidence = unknown(self.why_unpromised(limit))
+            .and_then(|()| self.evidence(limit))
+            .and_then(|()| self.is_modelled(limit));
+        let mut result = decide(limit.open(), miss, evidence);
         result.subjects = subjects;
         result
     }
@@ -120,8 +123,7 @@ impl Trial<'_> {
     }
 
     fn is_modelled(&self, limit: &Limit) -> Evidence {
-        let account = &self.outcome.details.account;
-        let reason = why_unmodelled(self.scenario, account, self.faults, limit.on);
+        let reason = why_unmodelled(self, limit.on).or_else(|| self.why_safer_than_kafka(limit));
         unknown(reason.filter(|_| limit.kind != Kind::AtLeast))
     }
 
@@ -130,7 +132,7 @@ impl Trial<'_> {
         let findings = &self.outcome.findings;
         if findings.found(check) == 0 {
             idle(why_unenforced(self.scenario, self.guests, check))?;
-            idle((check.unit() == Unit::Records && self.has_no_records()).then_some("no record was sent"))?;
+            idle((check.unit() == Unit::Records && self.has_no_records()).then_some(NOTHING_SENT))?;
         }
         unknown(findings.kept().iter().find_map(|finding| match &finding.ruling {
             Ruling::Unknown(reason) if finding.check == check => Some(format!("a finding cannot be decided: {reason}")),
@@ -199,24 +201,29 @@ impl Trial<'_> {
         }
         if account.amounts(count).next().is_none() {
             return Some(if count.is_of_groups() {
-                "the scenario has no consumer or worker"
+                "the scenario has no consumer or worker; add one"
             } else {
-                "no record was sent"
+                NOTHING_SENT
             });
         }
         match count {
             Count::Lost | Count::Duplicated | Count::Reordered | Count::Aborted if is_zero(Count::Acknowledged) => {
-                Some("no record was acknowledged")
+                Some("no record was acknowledged; remove what fails the sends")
             }
             _ if count.is_of_groups() && account.groups.values().all(|group| group.records() == 0) => {
-                Some("no group had a record to read")
+                Some("no group had a record to read; add a producer for its topics")
             }
-            Count::Repeated | Count::OutOfOrder if is_zero(Count::Processed) => Some("no record was processed"),
-            Count::DeadLettered if self.has_given_up_records() => {
-                Some("records were given up without a dead-letter topic, so they count as `skipped`")
+            Count::Repeated | Count::OutOfOrder if is_zero(Count::Processed) => {
+                Some("no record was processed; let the readers start before the load ends")
             }
+            Count::DeadLettered if self.has_given_up_records() => Some(
+                "records were given up without a dead-letter topic, so they count as `skipped`; limit that instead",
+            ),
             Count::OutOfOrder if !has_keys(self.scenario, self.guests) => {
-                Some("order is counted by key, and no producer has `keys`")
+                Some("order is counted by key, and no producer has `keys`; add them")
+            }
+            Count::OutOfOrder if !self.activity.has_repeated_key => {
+                Some("order is counted by key, and no key was sent twice; lower the `count` of `keys`")
             }
             _ => None,
         }
@@ -234,14 +241,14 @@ impl Trial<'_> {
             let period = SimTime::after(measure.from)..=SimTime::after(measure.end(self.scenario.duration));
             let faults = Vec::from_iter(self.faults.iter().filter(|fault| period.contains(&fault.fired.from)));
             if faults.is_empty() {
-                return Some("no fault took effect in its period");
+                return Some("no fault took effect in its period; add one");
             }
             let meets_load = |fault: &&Injected<'_>| match &measure.of {
                 Some(group) => fault.meets(self.scenario, group),
                 None => !fault.topics.is_empty(),
             };
             if !faults.iter().any(meets_load) {
-                return Some("no fault in its period met the group's load");
+                return Some("no fault in its period met the group's load; aim one at its topics or its busy members");
             }
         }
         let mut producers = self.scenario.producers.iter();
@@ -249,12 +256,12 @@ impl Trial<'_> {
             producers.find(|one| measure.quantity.whose() == Whose::Programs && measure.of.as_ref() == Some(&one.name));
         if named.is_some_and(|producers| producers.records(Duration::ZERO, measure.end(self.scenario.duration)) == 0.0)
         {
-            return Some("the producers sent no record");
+            return Some("the producers sent no record; let them start earlier");
         }
         let group = self.outcome.details.account.groups.get(measure.of.as_ref()?)?;
         let is_of_lag = matches!(measure.quantity, Quantity::Lag | Quantity::TimeLag | Quantity::Recovery);
         let had_nothing = group.remaining.is_exact && group.records() == 0;
-        (is_of_lag && had_nothing).then_some("the group had no record to read")
+        (is_of_lag && had_nothing).then_some("the group had no record to read; add a producer for its topics")
     }
 
     /// Why a measure that kept its bound may have done so only because of what it leaves out or counts twice.
@@ -264,7 +271,7 @@ impl Trial<'_> {
             Quantity::Failed if measure.below.is_some() => {
                 let is_unknown_bounded = measures.iter().any(|other| other.quantity == Quantity::Unknown);
                 if self.scenario.is_judged_from_wire() {
-                    Some("the wire does not show the sends that fail inside a producer".to_owned())
+                    Some("the wire does not show the sends that fail inside a producer; bound `produce_errors()` instead".to_owned())
                 } else if self.outcome.records_unknown > 0 && !is_unknown_bounded {
                     Some(
                         "some sends failed with an unknown outcome; bound `unknown()` too, or forbid `failed`"
@@ -282,7 +289,7 @@ impl Trial<'_> {
                 let left_out = SimTime::after(measure.from)..SimTime::after(self.scenario.warm_up);
                 let hidden = self.faults.iter().find(|fault| left_out.contains(&fault.fired.from))?;
                 Some(format!(
-                    "it leaves out `warm_up`, and with it the fault `{}`",
+                    "it leaves out `warm_up`, and with it the fault `{}`; shorten `warm_up`",
                     hidden.fired.name
                 ))
             }
@@ -301,7 +308,9 @@ impl Trial<'_> {
                 let (name, _) = groups.find(|(name, group)| {
                     group.remaining.records > 0 && measure.of.as_ref().is_none_or(|subject| subject == *name)
                 })?;
-                Some(format!("records were still waiting for {name} when the trial ended"))
+                Some(format!(
+                    "records were still waiting for {name} when the trial ended; raise `settle`"
+                ))
             }
             _ => None,
         }
@@ -316,7 +325,7 @@ impl Trial<'_> {
         let expectation = |name: &String| {
             let title = Check::from_name(name).map_or_else(|| name.clone(), Check::title);
             let is_absent = !self.outcome.judgement.found.contains(&name.as_str());
-            let evidence = idle(is_absent.then_some("these seeds do not show it"));
+            let evidence = idle(is_absent.then_some("these seeds do not show it; run more seeds"));
             decide(Requirement::open(Kind::Expect, title), None, evidence)
         };
         self.scenario.expect.names().iter().map(expectation).collect()
@@ -326,6 +335,10 @@ impl Trial<'_> {
         let mut outputs = Vec::new();
         let mut findings = self.outcome.findings.kept().iter();
         let violation = findings.find(|finding| self.breaks_a_pipeline(finding));
+        let detour = self.outcome.warnings.iter().find_map(|warning| match warning {
+            Warning::Pipeline(sentence) => Some(sentence),
+            _ => None,
+        });
         for (index, (pipeline, counts)) in self.scenario.pipelines.iter().zip(self.compared).enumerate() {
             let own = self.distinct.iter().filter(|one| one.pipeline == Some(index));
             let own = own
@@ -333,19 +346,21 @@ impl Trial<'_> {
                 .find(|finding| self.breaks_a_pipeline(finding));
             let miss = own.or(violation.filter(|_| self.scenario.pipelines.len() == 1));
             let evidence = if violation.is_some() && self.distinct.is_empty() {
-                unknown(Some("a pipeline failed, and it may be this one"))
+                unknown(Some(
+                    "a pipeline failed, and it may be this one; fix that failure first",
+                ))
             } else if counts.assumed > 0 {
                 unknown(Some(
                     "only an assumption excuses some inputs; set its `declined` or `transient`",
                 ))
             } else if counts.total == 0 {
-                idle(Some("no input was compared with an output"))
+                idle(Some("no input was compared with an output; give the pipeline a load"))
             } else if counts.without_id > 0 {
                 idle(Some(
                     "some inputs had no id to compare; correct `match`, or filter them out",
                 ))
             } else {
-                self.is_decided()
+                self.is_decided().and_then(|()| idle(detour))
             };
             let open = Requirement::open(Kind::Pipeline, format!("{} (from {})", index + 1, input_name(pipeline)));
             outputs.push(decide(open, miss.map(Finding::signature), evidence));
@@ -355,7 +370,7 @@ impl Trial<'_> {
             outputs.push(match self.invariants.get(&index) {
                 Some(Some(true)) => requirement.met(),
                 Some(Some(false)) => requirement.missed("it did not hold"),
-                Some(None) | None => requirement.unknown("its command gave no result"),
+                Some(None) | None => requirement.unknown("its command gave no result; make it exit with 0 or 1"),
             });
         }
         outputs

@@ -68,10 +68,10 @@ pub(super) fn why_unenforced(scenario: &Scenario, guests: Guests, check: Check) 
         Check::OutputOrder | Check::ExactlyOnceOrder => Count::OutOfOrder,
         Check::MissingOutput | Check::SkippedProcessing => Count::Skipped,
         Check::DuplicateOutput | Check::NeedlessRepeat | Check::Reprocessed => Count::Repeated,
-        _ => return Some(why.to_owned()),
+        _ => return Some(format!("{why}; remove the check")),
     };
     if scenario.is_judged_from_wire() || scenario.workers.is_empty() {
-        return Some(why.to_owned());
+        return Some(format!("{why}; remove the check"));
     }
     Some(format!("{why}; for simulated workers, name `{}` instead", count.key()))
 }

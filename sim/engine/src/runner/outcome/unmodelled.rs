@@ -1,12 +1,12 @@
 //! What a real client library does and its model does not. A limit that depends on it is not checked.
 
 use broker_core::config::{Library, ProducerConfig};
-use reports::account::{Account, Cause, Count};
+use reports::account::{Cause, Count};
 use reports::requirements::{Kind, Requirement};
 use sim_scenario::toml_file::libraries::{runs_java_client, title};
 
 use super::Limited;
-use super::faults::Injected;
+use super::requirements::Trial;
 use crate::scenario::{Scenario, WorkerGroup};
 
 /// A requirement for each option that a library's model lacks. Everything that a trial shows rests on that model.
@@ -18,15 +18,11 @@ pub fn unmodelled_options(scenario: &Scenario) -> impl Iterator<Item = Requireme
 }
 
 /// Why the real library may have exceeded a limit that its model has kept, if it may.
-pub(super) fn why_unmodelled(
-    scenario: &Scenario,
-    account: &Account,
-    faults: &[Injected<'_>],
-    on: Limited,
-) -> Option<String> {
+pub(super) fn why_unmodelled(trial: &Trial<'_>, on: Limited) -> Option<String> {
+    let (scenario, account, faults) = (trial.scenario, &trial.outcome.details.account, trial.faults);
     if let Some(option) = scenario.unmodelled_options.first() {
         return Some(format!(
-            "with this `{option}`, the library does not behave as its model"
+            "with this `{option}`, the library does not behave as its model; remove it"
         ));
     }
     let has_fault = !faults.is_empty();
@@ -53,7 +49,8 @@ pub(super) fn why_unmodelled(
         let has_small_batches = topics.any(|topic| topic.config.max_message_bytes < config.batch_size);
         let gap = if config.transactional_id.is_some() && !runs_java_client(library) {
             let depends = is_measure || is_on(&[Count::Failed, Count::NotSent, Count::Aborted, Count::Repeated]);
-            (depends && (has_fault || has_failed)).then_some("handles the errors of transactions in its own way")
+            (depends && (trial.activity.has_transaction_errors || has_failed))
+                .then_some("handles the errors of transactions in its own way")
         } else if matches!(library, Library::KafkaPython | Library::Aiokafka) && config.enable_idempotence {
             (is_on(&[Count::Failed]) && has_failed).then_some("can fail all sends after one that has failed")
         } else if library == Library::KafkaJs {

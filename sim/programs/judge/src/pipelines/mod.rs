@@ -80,9 +80,9 @@ impl Checker {
         let spec = &pipeline.spec;
         let mut service = Pipeline::new(model, pipeline);
         let vanished = self.check_readings(reporter, &service);
-        self.unchecked.extend(model.undiscovered(pipeline).map(|partition| {
+        self.warnings.extend(model.undiscovered(pipeline).map(|partition| {
             format!(
-                "the records of the new partition {}, which the service has not looked for yet; some clients take 20 \
+                "the service has not looked for the new partition {} yet; some clients take 20 \
                  minutes, so raise `settle`",
                 partition.label
             )

@@ -124,44 +124,6 @@ fn names_in_messages_stay_on_their_line() {
 }
 
 #[test]
-fn a_claim_that_rests_on_a_difference_from_kafka_is_pointed_out() {
-    const LOAD: &str = "topics = [{ name = 'a', config = { 'retention.ms' = KEPT } }]\n\
-                        producers = [{ name = 'p', rate = 1, topic = 'a' }]\n";
-    for (kept, claim, fault, expected) in [
-        (
-            "200000",
-            "forbid = ['lost-write']",
-            "power_loss",
-            &["power-loss-recovery"][..],
-        ),
-        ("200000", "", "power_loss", &[]),
-        ("200000", "forbid = ['lost-write', 'duplicate']", "kill", &[]),
-        ("5000", "at_most = { duplicate = 1 }", "kill", &["producer-snapshots"]),
-    ] {
-        let load = LOAD.replace("KEPT", kept);
-        let text = format!("{claim}\n{load}faults = [{{ at = '1s', {fault} = 'broker 1' }}]");
-        notes_contain(Level::Important, &text, expected);
-    }
-}
-
-#[test]
-fn a_bound_on_reprocessing_is_pointed_out_for_auto_commits_under_faults() {
-    const KILL: &str = "{ at = '1s', kill = 'broker 1' }";
-    for (commit, fault, expected) in [
-        ("auto", KILL, &["commit-during-validation"][..]),
-        ("after", KILL, &[]),
-        ("auto", "", &[]),
-    ] {
-        let text = format!(
-            "at_most = {{ reprocessed = 5 }}\ntopics = [{{ name = 'a' }}]\n\
-             producers = [{{ name = 'p', rate = 1, topic = 'a' }}]\n\
-             workers = [{{ name = 'w', topics = ['a'], commit = '{commit}' }}]\nfaults = [{fault}]"
-        );
-        notes_contain(Level::Important, &text, expected);
-    }
-}
-
-#[test]
 fn small_segments_of_internal_topics_are_not_deployable() {
     for key in ["offsets.topic.segment.bytes", "transaction.state.log.segment.bytes"] {
         let text = |bytes| format!("{TOPICS}cluster.config = {{ '{key}' = {bytes} }}");

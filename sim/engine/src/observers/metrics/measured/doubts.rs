@@ -58,6 +58,9 @@ impl Series {
         if could_break {
             return Some(Doubt::LeftOut);
         }
+        if let Some(reason) = self.growing_backlog(exact, measure) {
+            return Some(Doubt::Hidden(reason));
+        }
         let peak = peak?;
         let is_of_delay =
             measure.quantity.is_duration() || matches!(measure.quantity, Quantity::Lag | Quantity::OffsetLag);

@@ -58,9 +58,14 @@ impl Series {
                 .topics_of(name)
                 .iter()
                 .any(|topic| self.conditions.backoffs.contains_key(*topic));
+            let sheds_load = self.sheds_load(exact, name);
+            let is_dropped =
+                |setback: &Setback| setback.fate == Fate::Skipped || setback.fate == Fate::DeadLettered && sheds_load;
             // After a failed attempt, a record may be unread in its retry topic.
             let is_unread = |setback: &Setback| {
-                setback.attempted.is_none() || has_retry_topic && setback.fate != Fate::DeadLettered
+                is_dropped(setback)
+                    || setback.attempted.is_none()
+                    || has_retry_topic && setback.fate != Fate::DeadLettered
             };
             let is_timed = measure.quantity == Quantity::EndToEndLatency
                 || measure.quantity == Quantity::ProcessedLatency && processes;
@@ -78,7 +83,9 @@ impl Series {
                 let has_vanished = |setback: &Setback| matches!(setback.fate, Fate::Lost | Fate::Skipped);
                 match measure.quantity {
                     Quantity::Lag | Quantity::TimeLag if is_subject => {
-                        add(delays, &|setback| is_unread(setback) && has_vanished(setback));
+                        add(delays, &|setback| {
+                            is_dropped(setback) || is_unread(setback) && has_vanished(setback)
+                        });
                     }
                     // Records that such a reader has not committed may well have been delivered.
                     Quantity::EndToEndLatency if exact.unreported.contains(name) => add(delays, &has_vanished),
@@ -90,5 +97,18 @@ impl Series {
             }
         }
         left_out
+    }
+
+    /// Whether a group wrote clearly more dead letters than its own failure rates explain, as it does while a service is
+    /// down. Had it kept those records, they would have waited.
+    fn sheds_load(&self, exact: &Exact, name: &str) -> bool {
+        let setbacks = exact.delays_of(name).flat_map(Delays::unfinished);
+        let dead_letters = setbacks.filter(|setback| setback.fate == Fate::DeadLettered);
+        let dead_letters = dead_letters.map(|setback| setback.records).sum::<u64>() as f64;
+        let useful = exact.readers.get(name).into_iter().flat_map(|reader| &reader.useful);
+        let processed = useful.map(|total| total.growth(SimTime(0), exact.end)).sum::<i64>() as f64;
+        let (_, share) = self.conditions.failure_shares.get(name).copied().unwrap_or_default();
+        let expected = share * (processed + dead_letters);
+        dead_letters > expected + 4.0 * libm::sqrt(expected) + 2.0
     }
 }

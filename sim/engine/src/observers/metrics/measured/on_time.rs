@@ -58,7 +58,9 @@ impl Series {
             );
             if is_kept
                 && measure.is_bounded()
-                && let Some(doubt) = self.hidden_stage(name).or_else(|| self.open_stall(measure))
+                && let Some(doubt) = (self.hidden_stage(name))
+                    .or_else(|| self.growing_backlog(exact, measure))
+                    .or_else(|| self.open_stall(measure))
             {
                 measured.is_met = None;
                 measured.evidence += &format!("; {doubt}");
