@@ -8,6 +8,7 @@
 mod bounds;
 mod bystanders;
 mod command;
+mod doubts;
 mod failed_commands;
 mod folder;
 mod giving_up;
@@ -38,7 +39,7 @@ pub use tally::Tally;
 use command::Outcome;
 use records::Record;
 
-const LAWS: [Law; 15] = [
+const LAWS: &[Law] = &[
     recount::LAW,
     harm::LAW,
     giving_up::LAW,
@@ -54,6 +55,8 @@ const LAWS: [Law; 15] = [
     untested::LAW,
     untested::BASELINES,
     failed_commands::LAW,
+    doubts::PASSES,
+    doubts::WAYS_OUT,
 ];
 
 /// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses

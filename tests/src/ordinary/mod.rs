@@ -10,11 +10,13 @@ mod cluster;
 mod faults;
 mod libraries;
 mod mishaps;
+mod sound;
 mod table;
 
 use broker_core::random::Random;
 
 use mishaps::Mishap;
+pub use sound::sound_scenario;
 use table::Table;
 
 /// The share of consumer groups that have an autoscaler.
@@ -132,14 +134,26 @@ impl Generator {
             format!("seeds = \"{seed}..{}\"", seed + 1),
             format!("cluster = {cluster:?}"),
         ];
-        for list in ["topics", "producers", "consumers", "workers", "services", "faults"] {
+        lines.extend(self.lists());
+        lines.join("\n") + "\n"
+    }
+
+    /// The tables, as a line for each of their lists.
+    fn lists(&self) -> impl Iterator<Item = String> {
+        let lists = [
+            "topics",
+            "producers",
+            "consumers",
+            "workers",
+            "services",
+            "faults",
+            "measures",
+        ];
+        lists.into_iter().filter_map(|list| {
             let tables = self.tables.iter().filter(|(name, _)| *name == list);
             let rows: Vec<String> = tables.map(|(_, table)| format!("  {table:?},\n")).collect();
-            if !rows.is_empty() {
-                lines.push(format!("{list} = [\n{}]", rows.concat()));
-            }
-        }
-        lines.join("\n") + "\n"
+            (!rows.is_empty()).then(|| format!("{list} = [\n{}]", rows.concat()))
+        })
     }
 
     fn chance(&mut self, probability: f64) -> bool {
