@@ -7,7 +7,7 @@
 #
 # The arguments are the number of shards, a folder that all nodes share, and the arguments of `trial`. To repeat some
 # shards, change only the array: --array=3,7. TRIAL names the binary, if it is not on the PATH.
-# Then merge the results: trial merge results/shard-* --shards 8 --strict
+# Then merge the results: trial merge results/shard-* --shards 8
 #
 #SBATCH --job-name=trial
 #SBATCH --cpus-per-task=4

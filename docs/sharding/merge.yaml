@@ -13,7 +13,7 @@ spec:
       containers:
         - name: trial
           image: registry.example.com/trial:VERSION # Built from sim/packages/Dockerfile.
-          args: [--shards, "8", --strict]
+          args: [--shards, "8"]
           command:
             - /bin/sh
             - -c

@@ -20,7 +20,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: pipx install "${TRIAL_PACKAGE:?set this repository variable}"
       - run: trial lint scenarios
-      - run: trial run scenarios --profile ci --strict --for 45s
+      - run: trial run scenarios --profile ci --for 45s
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
@@ -64,4 +64,4 @@ jobs:
       - uses: actions/download-artifact@v4
         with:
           pattern: trial-*
-      - run: trial merge trial-* --shards 8 --strict --out whole --junit whole/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
+      - run: trial merge trial-* --shards 8 --out whole --junit whole/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
