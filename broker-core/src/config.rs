@@ -51,6 +51,17 @@ pub use version::{Difference, KafkaVersion, UnknownVersion};
 /// Kafka's "for ever" and "never": `Long.MAX_VALUE`.
 pub const NEVER: u64 = i64::MAX as u64;
 
+/// A timer with a longer period may never fire in a trial that starts it, so it gets a phase.
+pub const SLOW_TIMER: Duration = Duration::from_mins(1);
+
+/// The time until a timer next fires, if it has been running for `uptime`. Only slow timers have a phase.
+pub(crate) fn rest_of_period(period: Duration, uptime: Duration) -> Duration {
+    if period <= SLOW_TIMER {
+        return period;
+    }
+    period - Duration::from_nanos((uptime.as_nanos() % period.as_nanos()) as u64)
+}
+
 /// The largest array of a JVM, which is Kafka's "no limit" for the size of a record.
 const MAX_ARRAY_BYTES: u32 = i32::MAX as u32 - 8;
 
@@ -278,6 +289,9 @@ config! {
         /// Not in Kafka: a broker verifies the checksums of the batches that it reads from its disk. If one is corrupt, the
         /// broker restarts without it and copies it from another replica.
         trial_verify_reads: bool = false, "trial.verify.reads";
+        /// Not in Kafka: how long a node has been running when the trial begins, which gives its timers of over a minute
+        /// their phases. By default each node draws it from the seed.
+        trial_uptime_ms: Option<u64> = None, "trial.uptime.ms";
         /// How many partitions the topic of groups and their offsets gets.
         offsets_topic_num_partitions: u32 = 50, "offsets.topic.num.partitions";
         /// How many replicas each partition of the topic of groups and their offsets gets.
@@ -539,6 +553,11 @@ impl BrokerConfig {
             config.log_message_timestamp_after_max_ms = NEVER;
         }
         config
+    }
+
+    /// What `trial.uptime.ms` leaves of the current period of a timer.
+    pub(crate) fn rest_of(&self, period: Duration) -> Duration {
+        rest_of_period(period, millis(self.trial_uptime_ms.unwrap_or(0)))
     }
 
     /// The protocol that `transaction.version` selects.

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use crate::backoff::Backoff;
 use crate::client::network::{Availability, Network};
+use crate::config::rest_of_period;
 use crate::machine::{Context, Instant, Outbox};
 use crate::protocol::{ErrorCode, MetadataRequest, MetadataResponse, MetadataTopic};
 use crate::sorted::{IndexedMap, SortedMap, SortedSet};
@@ -178,6 +179,11 @@ impl Metadata {
     pub fn refresh_now(&mut self) {
         self.stale = true;
         self.allowed_at = Instant(0);
+    }
+
+    /// Brings the next periodic refresh forward to that of a client which has been running for `uptime`.
+    pub fn set_uptime(&mut self, now: Instant, uptime: Duration) {
+        self.expires = self.expires.min(now + rest_of_period(self.max_age, uptime));
     }
 
     /// Asks nothing before `until`.

@@ -142,11 +142,14 @@ impl Controller {
                 State::Waiting(requests) => {
                     if quorum.epoch_start_offset().is_some_and(|start| *end > start) {
                         let requests = core::mem::take(requests);
+                        // Only the cluster's first controller was active before the trial began.
+                        let is_first = committed.brokers.is_empty();
+                        let rest = |period| if is_first { self.file.rest_of(period) } else { period };
                         self.state = State::Active(Box::new(Active {
                             image: committed.clone(),
                             sessions: Sessions::new(ctx.now, self.session_timeout, committed),
                             replies: Replies::new(*end),
-                            due: self.periods.iter().map(|(_, period)| ctx.now + *period).collect(),
+                            due: self.periods.iter().map(|(_, period)| ctx.now + rest(*period)).collect(),
                         }));
                         for (reply_to, request) in requests {
                             self.on_request(ctx, quorum, reply_to, request);

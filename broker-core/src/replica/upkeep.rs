@@ -18,6 +18,8 @@ const WRITE_BACK: Duration = Duration::from_secs(30);
 /// When each is due next.
 pub(super) struct Upkeep {
     retention: Instant,
+    /// From the next retention check to the one after it.
+    retention_gap: Duration,
     retention_interval: Duration,
     flush: Instant,
     flush_interval: Duration,
@@ -36,12 +38,14 @@ impl Upkeep {
     pub fn new(now: Instant, config: &BrokerConfig) -> Upkeep {
         let producers_interval = millis(config.producer_id_expiration_check_interval_ms);
         let flush_interval = millis(config.log_flush_scheduler_interval_ms);
+        let retention_interval = millis(config.log_retention_check_interval_ms);
         Upkeep {
             retention: now + millis(config.log_initial_task_delay_ms),
-            retention_interval: millis(config.log_retention_check_interval_ms),
+            retention_gap: config.rest_of(retention_interval),
+            retention_interval,
             flush: now + flush_interval,
             flush_interval,
-            producers: now + producers_interval,
+            producers: now + config.rest_of(producers_interval),
             producers_interval,
             expiration: config.producer_id_expiration_ms,
             deleted_files: BTreeSet::new(),
@@ -99,7 +103,8 @@ impl Replicas {
             }
         }
         if ctx.now >= self.upkeep.retention {
-            self.upkeep.retention = ctx.now + self.upkeep.retention_interval;
+            self.upkeep.retention = ctx.now + self.upkeep.retention_gap;
+            self.upkeep.retention_gap = self.upkeep.retention_interval;
             let mut moved = Vec::new();
             for (id, partition) in self.partitions.iter_mut() {
                 if partition.delete_old_segments(ctx) {

@@ -46,6 +46,8 @@ pub struct Contract {
     pub consumers: Vec<ConsumerGroup>,
     /// The scenario's consumers that neither seek, pause nor take time for a record, so that the wire shows a stall.
     pub(crate) steady_consumers: Vec<ConsumerGroup>,
+    /// The names of the consumers and workers that first begin at the start of the log, despite `latest`.
+    pub(crate) established: Vec<String>,
     /// Trial's own group members.
     pub workers: Vec<WorkerGroup>,
     /// The largest factor by which a fault slows a worker down. It is at most 1 if none does.
@@ -186,6 +188,9 @@ impl Contract {
             } else {
                 scenario.consumers.clone()
             },
+            established: (scenario.starts().filter(|start| start.overrides_policy()))
+                .map(|start| start.name.to_owned())
+                .collect(),
             steady_consumers: scenario.consumers.iter().filter(is_steady).cloned().collect(),
             workers: if is_from_wire {
                 Vec::new()

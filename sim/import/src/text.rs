@@ -240,7 +240,7 @@ impl Text {
         ));
         self.line("assumed_rate = true # remove this line when the rate and the size are yours");
         self.line("keys = { distribution = \"uniform\", count = 1000 }");
-        self.line("start = \"10s\" # after the groups have formed, since `latest` skips what is sent before");
+        self.line("start = \"10s\" # after the groups have formed");
         let library = self.library(file);
         if file.is_none_or(|file| library.is_none() && file.kept("acks").is_none()) {
             self.line("assumed_settings = true # no file shows `acks`; remove this line when you have checked it");

@@ -148,7 +148,12 @@ impl Generator {
                 self.backpressure(name);
             }
             let (workers, library) = self.program(name, workers, meets_mishap);
-            workers.with("consumer", self.member_config(name, library))
+            let mut config = self.member_config(name, library);
+            let is_transactional = workers.settings().any(|setting| setting == ("commit", "transaction"));
+            if is_transactional && config.settings().all(|(key, _)| key != "trial.client") {
+                config = config.with("isolation.level", "read_committed");
+            }
+            workers.with("consumer", config)
         };
         self.tables.push(("workers", workers));
     }

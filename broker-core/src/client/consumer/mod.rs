@@ -1,7 +1,8 @@
 //! The consumer: positions, fetches, resets, and its part in a group.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::backoff::Backoff;
 use crate::client::metadata::Metadata;
@@ -74,6 +75,8 @@ pub struct Consumer {
     metadata: Metadata,
     retry_backoff: Backoff,
     assigned: Assignment,
+    /// See [`Consumer::unread_partitions`].
+    unread: BTreeSet<(TopicName, PartitionIndex)>,
     fetcher: Fetcher,
     notices: VecDeque<ConsumerNotice>,
     session: Session,
@@ -120,6 +123,7 @@ impl Consumer {
             out,
             retry_backoff,
             assigned: Assignment::default(),
+            unread: BTreeSet::new(),
             fetcher: Fetcher::default(),
             notices: VecDeque::new(),
             session,
@@ -128,6 +132,17 @@ impl Consumer {
             wall: Timestamp::NONE,
             wake: None,
         }
+    }
+
+    /// The partitions that begin at the start of their log if they have no position, even with `auto.offset.reset=latest`.
+    /// With them, a host makes a new consumer stand in for one that has been running.
+    pub fn unread_partitions(&mut self) -> &mut BTreeSet<(TopicName, PartitionIndex)> {
+        &mut self.unread
+    }
+
+    /// Gives the periodic metadata refresh the phase of a consumer that has been running for `uptime`.
+    pub fn set_uptime(&mut self, now: Instant, uptime: Duration) {
+        self.metadata.set_uptime(now, uptime);
     }
 
     /// Plants defects.

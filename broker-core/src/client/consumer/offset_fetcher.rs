@@ -1,6 +1,7 @@
 //! What the leaders of partitions are asked besides records: the offset to begin at, and whether their logs agree with what was
 //! read (Kafka's `OffsetFetcher`).
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::client::network::Reply;
@@ -8,7 +9,7 @@ use crate::config::{AutoOffsetReset, ConsumerConfig, Exchange, Failure, Reaction
 use crate::protocol::{ErrorCode, ListOffsetsRequest, OffsetForLeaderEpochRequest, OffsetSpec, Request, Response};
 use crate::sorted::SortedMap;
 use crate::trace::ResetCause;
-use crate::types::{Timestamp, TopicPartition};
+use crate::types::{PartitionIndex, Timestamp, TopicName, TopicPartition};
 
 use super::asked::Kind;
 use super::assignment::{Assigned, Assignment, Outcome, Stage};
@@ -28,11 +29,12 @@ pub(super) fn request(
     kind: Kind,
     places: &[usize],
     config: &ConsumerConfig,
+    unread: &BTreeSet<(TopicName, PartitionIndex)>,
     wall: Timestamp,
 ) -> Request {
     let partitions = places.iter().map(|place| assigned.at(*place));
     match kind {
-        Kind::Offsets => offsets_request(partitions, config, wall).into(),
+        Kind::Offsets => offsets_request(partitions, config, unread, wall).into(),
         Kind::EpochEnds => epoch_ends_request(partitions).into(),
     }
 }
@@ -40,6 +42,7 @@ pub(super) fn request(
 fn offsets_request<'a>(
     partitions: impl Iterator<Item = &'a Assigned>,
     config: &ConsumerConfig,
+    unread: &BTreeSet<(TopicName, PartitionIndex)>,
     wall: Timestamp,
 ) -> ListOffsetsRequest {
     let of = |partition: &Assigned| {
@@ -47,9 +50,12 @@ fn offsets_request<'a>(
             .sought
             .filter(|_| partition.stage() == Stage::Reset(ResetCause::Seek));
         let is_out_of_range = partition.stage() == Stage::Reset(ResetCause::OutOfRange);
+        let is_unread = partition.stage() == Stage::Reset(ResetCause::NoPosition)
+            && unread.contains(&(partition.topic.clone(), partition.partition));
         let by_policy = match config.auto_offset_reset {
             _ if is_out_of_range && resumes_at_log_start(partition, config) => OffsetSpec::Earliest,
             AutoOffsetReset::Earliest => OffsetSpec::Earliest,
+            AutoOffsetReset::Latest if is_unread => OffsetSpec::Earliest,
             AutoOffsetReset::ByDuration(ago) => {
                 let ago = i64::try_from(ago.as_millis()).unwrap_or(i64::MAX);
                 OffsetSpec::AtTimestamp(Timestamp(wall.0.saturating_sub(ago).max(0)))

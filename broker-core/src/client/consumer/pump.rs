@@ -77,7 +77,7 @@ impl Consumer {
         }
         for ((node, kind), places) in groups {
             let turns = self.assigned.begin_turns(&places);
-            let request = offset_fetcher::request(&self.assigned, kind, &places, &self.config, self.wall);
+            let request = offset_fetcher::request(&self.assigned, kind, &places, &self.config, &self.unread, self.wall);
             let asked = Asked::Partitions { kind, turns };
             let to = (node, Channel::Client);
             self.network.request(&mut context!(self, now), to, request, asked);

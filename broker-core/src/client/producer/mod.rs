@@ -252,6 +252,11 @@ impl Producer {
         self
     }
 
+    /// Gives the periodic metadata refresh the phase of a producer that has been running for `uptime`.
+    pub fn set_uptime(&mut self, now: Instant, uptime: Duration) {
+        self.metadata.set_uptime(now, uptime);
+    }
+
     /// Plants defects.
     #[must_use]
     pub fn with_quirks(mut self, quirks: Quirks) -> Producer {

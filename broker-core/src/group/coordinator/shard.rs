@@ -321,7 +321,10 @@ impl coordinator::Shard for Shard {
             missed_deletions: SortedSet::new(),
             loaded_end: Offset::ZERO,
             answers_while_loading: host.quirks.group_load_partial_state,
-            next_expiry_check: ctx.now + millis(host.config.offsets_retention_check_interval_ms),
+            next_expiry_check: ctx.now
+                + host
+                    .config
+                    .rest_of(millis(host.config.offsets_retention_check_interval_ms)),
             paused_until: None,
         };
         if shard.answers_while_loading {

@@ -109,7 +109,12 @@ impl Rule for Positions {
                     consumer.config.auto_offset_reset,
                     other_out_of_range_policy(&consumer.config),
                 ];
+                let mut established = model.contract.established.iter();
+                let is_established = established.any(|name| scene.nodes.is_of(scene.node, name));
                 for (partition, _, spec) in &request.partitions {
+                    if is_established && *spec == OffsetSpec::Earliest && self.may_be_unread(scene, model, *partition) {
+                        continue;
+                    }
                     // A seek outlasts the id of a recreated topic.
                     let mut earlier = model.namesakes(*partition).skip(1);
                     if self
@@ -177,6 +182,15 @@ impl Rule for Positions {
 }
 
 impl Positions {
+    /// Whether a consumer that does not seek has yet to read a partition, or its group to commit an offset in it.
+    fn may_be_unread(&self, scene: &Scene<'_>, model: &Model, partition: TopicPartition) -> bool {
+        let group = model.groups.of_member(scene.node);
+        self.0.get(&(scene.node, partition)).is_none_or(|position| {
+            !matches!(position.stage, Stage::Seeking(_))
+                && (position.read.is_none() || group.is_some_and(|group| group.position(partition).is_none()))
+        })
+    }
+
     fn of(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> &mut Position {
         self.0.entry((scene.node, partition)).or_default()
     }

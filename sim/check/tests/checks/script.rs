@@ -508,6 +508,7 @@ pub fn scenario(contract: Contract) -> Scenario {
                 processing: Duration::ZERO,
                 start: Duration::ZERO,
                 schedule: Vec::new(),
+                states_reset: false,
                 config: ConsumerConfig {
                     auto_offset_reset: AutoOffsetReset::Earliest,
                     ..ConsumerConfig::default()
@@ -607,6 +608,7 @@ fn workers(work: Work, name: &str, group: &str) -> WorkerGroup {
         start: Duration::ZERO,
         stagger: Duration::ZERO,
         stop: None,
+        states_reset: false,
         consumer: ConsumerConfig {
             group_protocol: work.protocol,
             auto_offset_reset: work.resets,

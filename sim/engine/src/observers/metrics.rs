@@ -71,8 +71,8 @@ use sends::Sends;
 use share::ShareGroup;
 pub use standalone::{Metrics, Timer};
 use steps::Steps;
-pub(crate) use times::Stopwatch;
 pub use times::Times;
+pub(crate) use times::{Longest, Stopwatch, Waits};
 
 /// Gathers the series of one trial. It sees each event before the model does.
 #[derive(Default)]

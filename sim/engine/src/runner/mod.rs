@@ -297,7 +297,7 @@ fn conclude(
         Some(send_times) => send_times.finish(observers.timer.finish(), &mut observers.checks),
         None => (observers.timer.finish(), Vec::new()),
     };
-    let latencies = times.latencies();
+    let (latencies, waits) = (times.latencies(), times.waits.clone());
     let model = observers.checks.view();
     let mut series = observers
         .metrics
@@ -414,6 +414,13 @@ fn conclude(
     let trial = outcome::requirements::Trial {
         faults: &faults,
         activity,
+        pending: outcome::pending::Pending {
+            scenario,
+            plan: &outcome.plan,
+            results: &report.faults,
+            waits: &waits,
+            account: &outcome.details.account,
+        },
         scenario,
         outcome: &outcome,
         guests,
@@ -540,7 +547,8 @@ fn observers(scenario: &Scenario, own: Own<'_>, names: SortedMap<NodeId, String>
     FanOut {
         checks: with_records(standard_checks(scenario, own.programs, &names), scenario, wanted),
         tolerated: tolerated.filter_map(|name| Check::from_name(name)).collect(),
-        timer: Stopwatch::new(warm_up, clients.clone(), has_series || is_from_wire),
+        timer: Stopwatch::new(warm_up, clients.clone(), has_series || is_from_wire)
+            .until(SimTime::after(scenario.duration)),
         send_times: is_from_wire.then(|| SendTimes::new(warm_up, clients.clone())),
         causes: Causes::default(),
         own: own.checks.map(|checks| OwnWatch::new(checks, &names)),

@@ -23,6 +23,7 @@ pub(super) mod faults;
 mod identities;
 mod judgement;
 pub(super) mod limits;
+pub(super) mod pending;
 mod promises;
 pub(super) mod requirements;
 mod signature;

@@ -121,6 +121,16 @@ pub struct AlterConfig {
 }
 
 impl AlterConfig {
+    /// Makes its changes in the settings of its topic.
+    #[doc(hidden)]
+    pub fn apply_to(&self, config: &mut TopicConfig) {
+        for (key, change) in changes(&self.config) {
+            if let ConfigChange::Set(text) = change {
+                config.parse_setting(&key, &text);
+            }
+        }
+    }
+
     /// Sets these keys of a topic.
     #[must_use]
     pub fn new(topic: &str, config: toml::Table) -> AlterConfig {

@@ -6,10 +6,10 @@ use broker_core::config::ConsumerConfig;
 
 use super::clients::CLIENTS_NAME;
 use super::schedule::{self, SCHEDULE, ScheduledStep};
+use super::starts::{self, RESET};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::Settings;
-use crate::toml_file::section::{section, settings, value};
-use crate::toml_file::settings::consumer_defaults;
+use crate::toml_file::section::{section, settings_stating, together, value};
 
 /// The settings of plain consumers.
 const CONSUMER_SETTINGS: Settings = Settings::of(Kind::Consumer);
@@ -36,7 +36,8 @@ section! {
         |steps| Some(schedule::write(steps, &topic)),
     ),
         key("schedule", Tables(&SCHEDULE), Value("[]"), "scheduled seeks, pauses and resumes");
-    config: ConsumerConfig => settings(consumer_defaults()),
-        key("config", Settings(&CONSUMER_SETTINGS), Value("{ \"auto.offset.reset\" = \"earliest\" }"),
-            "their settings");
+    /// Whether they have a `start`, and the file states their `auto.offset.reset`.
+    states_reset: bool => together(|table| starts::states_reset(table, "config", start), |_, _| ());
+    config: ConsumerConfig => settings_stating(ConsumerConfig::default(), states_reset.then_some(RESET)),
+        key("config", Settings(&CONSUMER_SETTINGS), Value("{}"), "their settings");
 }

@@ -23,8 +23,8 @@ section! {
         key("name", String, Required, "the group id");
     config: Properties => value(|value| value.group_configs(), |config| Some(write_config(config))),
         key("config", GroupConfigs, Value("{}"),
-            "Kafka's group configs, such as `share.record.lock.duration.ms`. For a share group of workers, \
-             `share.auto.offset.reset` defaults to `earliest`");
+            "Kafka's group configs, such as `share.record.lock.duration.ms`. A share group of workers that \
+             starts with the trial begins at `earliest` unless it states `share.auto.offset.reset`");
 }
 
 fn write_config(config: &Properties) -> String {
@@ -50,12 +50,13 @@ impl GroupSettings {
 }
 
 impl Scenario {
-    /// The group configs that a trial sets. Like other workers, those of a share group begin at the first record unless
-    /// the file says otherwise, because what they missed could not be judged.
+    /// The group configs that a trial sets. A share group that starts with the trial begins at the first record, as an
+    /// existing group would, unless the file says otherwise.
     #[must_use]
     pub fn group_configs(&self) -> Vec<GroupSettings> {
         let mut groups = self.groups.clone();
-        for workers in self.workers.iter().filter(|workers| workers.is_share()) {
+        let sharing = self.workers.iter().filter(|workers| workers.is_share());
+        for workers in sharing.filter(|workers| !self.is_late(&workers.group)) {
             let earliest = (OFFSET_RESET.to_owned(), "earliest".to_owned());
             match groups.iter_mut().find(|group| group.name == workers.group) {
                 Some(group) if group.get(OFFSET_RESET).is_some() => {}

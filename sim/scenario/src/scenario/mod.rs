@@ -66,6 +66,7 @@ mod seeds;
 mod serializers;
 mod service;
 mod share;
+mod starts;
 mod stub;
 mod surroundings;
 mod template;
@@ -136,6 +137,8 @@ pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
 pub use service::Service;
 pub use share::{OnFailure, ShareMember};
+#[doc(hidden)]
+pub use starts::Start;
 pub use stub::{Stub, StubKind, StubResponse};
 pub use template::{Template, TemplateError};
 pub use time::Time;

@@ -9,14 +9,12 @@ mod unmodelled;
 use core::fmt;
 use std::collections::BTreeSet;
 
-use broker_core::config::{AutoOffsetReset, Library, ShareGroupConfig};
+use broker_core::config::{Library, ShareGroupConfig};
 
-use super::Scenario;
-use super::groups::OFFSET_RESET;
 use super::reading::USER_PROGRAMS;
 use super::sample::Sample;
 use super::validate::place;
-use crate::faults::create_partitions::CreatePartitions;
+use super::{CommitMode, Scenario};
 use crate::toml_file::draws::DrawnKey;
 use crate::toml_file::error::Problem;
 use crate::toml_file::reader::Marks;
@@ -265,36 +263,20 @@ fn defaults(scenario: &Scenario, marks: &Marks) -> Option<Problem> {
     let mut topics = scenario.topics.iter().enumerate();
     let replicated = topics
         .find(|(index, topic)| topic.replication_factor > 1 && is_unset(format!("topics.{index}.replication_factor")));
-    if let Some((_, topic)) = replicated {
+    if let Some((_, topic)) = replicated.filter(|_| is_unset("cluster.config.default.replication.factor".to_owned())) {
         differences.push(format!(
             "`replication_factor` is {} (Kafka: 1)",
             topic.replication_factor
         ));
     }
 
-    let first_send = scenario.producers.iter().map(|group| group.start).min();
-    let mut faults = scenario.faults.iter().map(|planned| &planned.fault);
-    let adds_partitions = faults.any(|fault| fault.of_kind::<CreatePartitions>().is_some());
-    // A new group takes a few seconds to form, so it is also late if it starts together with the producers.
-    let would_skip = |start| adds_partitions || first_send.is_some_and(|first| first <= start);
-    let mut readers = scenario
-        .readers()
-        .filter(|reader| !reader.is_share && reader.config.trial_client == Library::Java)
-        .filter(|reader| reader.config.auto_offset_reset == AutoOffsetReset::Earliest);
-    if readers.any(|reader| would_skip(reader.start) && is_unset(format!("{}.auto.offset.reset", reader.config_path))) {
-        differences.push("`auto.offset.reset` is `earliest` (Kafka: `latest`)".to_owned());
-    }
-
-    let mut sharing = scenario.workers.iter().filter(|workers| workers.is_share());
-    if sharing
-        .any(|workers| would_skip(workers.start) && scenario.group_setting(&workers.group, OFFSET_RESET).is_none())
-    {
-        differences.push("`share.auto.offset.reset` is `earliest` (Kafka: `latest`)".to_owned());
-    }
-
     let mut committing = (0..scenario.workers.len()).filter(|index| {
         let workers = &scenario.workers[*index];
-        !workers.is_share() && workers.consumer.trial_client == Library::Java
+        let is_stated = !is_unset(format!("workers.{index}.consumer.enable.auto.commit"));
+        !workers.is_share()
+            && workers.consumer.trial_client == Library::Java
+            && workers.commit == CommitMode::After
+            && !is_stated
     });
     if has_faults && committing.any(|index| is_unset(format!("workers.{index}.commit"))) {
         differences.push("workers commit after processing (Kafka: `enable.auto.commit`)".to_owned());

@@ -9,7 +9,8 @@ use super::replicas;
 use crate::faults::BROKER_ID;
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Form, Settings};
-use crate::toml_file::section::{plain, section, settings, value};
+use crate::toml_file::reader::Table;
+use crate::toml_file::section::{plain, section, settings, together, value};
 use crate::toml_file::writer::text;
 
 const TOPIC_NAME: Form = Form {
@@ -30,10 +31,14 @@ section! {
         key("replicas", List(&NonEmpty(&BROKER_ID)), Words("the controller places them"),
             "the brokers of each partition, the preferred leader first. It gives the defaults of `partitions` and \
              `replication_factor`. Further partitions repeat the list, and further replicas go to other racks if possible");
-    partitions: u32 => plain().or(replicas.len().max(1) as u32),
-        key("partitions", Whole(1, 10_000), Value("1"), "how many partitions");
-    replication_factor: u16 => plain().or(replicas.first().map_or(cluster.brokers.min(3) as u16, |ids| ids.len() as u16)),
-        key("replication_factor", Whole(1, 1_000), Words("3, or the number of brokers if smaller"),
+    partitions: u32 => plain().or(if replicas.is_empty() { cluster.config.num_partitions } else { replicas.len() as u32 }),
+        key("partitions", Whole(1, 10_000), Words("the brokers' `num.partitions`, which is 1"), "how many partitions");
+    replication_factor: u16 => together(
+        |table| read_replication_factor(table, &replicas, cluster),
+        |factor, written| written.put("replication_factor", factor),
+    ),
+        key("replication_factor", Whole(1, 1_000),
+            Words("a stated `default.replication.factor`, or else 3, or the number of brokers if smaller"),
             "how many replicas each partition has");
     config: TopicConfig => settings(cluster.config.topic_defaults()),
         key("config", Settings(&TOPIC_SETTINGS), Value("{}"), "its settings");
@@ -46,6 +51,17 @@ impl Topic {
         let name = self.name.as_str().into();
         let topic = NewTopic::new(name, self.partitions, self.replication_factor, self.config.clone());
         replicas::assign(topic, &self.replicas, cluster)
+    }
+}
+
+fn read_replication_factor(table: &Table<'_>, replicas: &[Vec<u32>], cluster: &Cluster) -> Option<u16> {
+    match (table.get("replication_factor"), replicas.first()) {
+        (Some(factor), _) => factor.count(),
+        (None, Some(ids)) => Some(ids.len() as u16),
+        _ if table.has_read("cluster.config.default.replication.factor") => {
+            Some(cluster.config.default_replication_factor)
+        }
+        _ => Some(cluster.brokers.min(3) as u16),
     }
 }
 

@@ -2,32 +2,27 @@
 
 use core::time::Duration;
 
-use broker_core::config::{AcknowledgementMode, ConsumerConfig, IsolationLevel, KafkaVersion, Library, ProducerConfig};
+use broker_core::config::{AcknowledgementMode, ConsumerConfig, KafkaVersion, Library, ProducerConfig};
 use broker_core::topic_pattern::TopicPattern;
 
 use super::autoscale::{AUTOSCALE, Autoscale};
 use super::clients::{CLIENTS_NAME, PRODUCER_SETTINGS};
 use super::share::{SHARE, ShareMember};
+use super::starts::{self, RESET};
 use super::topic::Topic;
 use super::transactions::{self, Transactions};
 use super::worker_program::{CommitMode, WorkerProgram};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::keys::{Rule, Settings, belongs};
+use crate::toml_file::libraries::with_defaults;
 use crate::toml_file::reader::{Table, Value};
-use crate::toml_file::section::{flag, plain, section, settings, together, value};
-use crate::toml_file::settings::consumer_defaults;
+use crate::toml_file::section::{flag, plain, section, settings, settings_stating, together, value};
 use crate::toml_file::writer::texts;
 
 /// The settings of the consumers of workers.
 const WORKER_CONSUMER_SETTINGS: Settings = Settings {
     kind: Kind::Consumer,
-    derived: &[
-        ("group.id", "name the group with `group`"),
-        (
-            "enable.auto.commit",
-            "remove it, and say `commit = \"after\"` for false or `commit = \"auto\"` for true",
-        ),
-    ],
+    derived: &[("group.id", "name the group with `group`")],
 };
 
 section! {
@@ -114,8 +109,8 @@ section! {
         key("commit", Word(&["before", "after", "async", "auto", "async-pool", "transaction", "none"]), Value("\"after\""),
             "when offsets are committed: `before` processing, `after` it, `async` (after it, without waiting for the \
              response), `auto` (by `enable.auto.commit`), `async-pool` (on a timer, while tasks are still \
-             processing), `transaction` (atomically with the records sent) or `none`. Most libraries other than \
-             `java` default to `auto`"),
+             processing), `transaction` (atomically with the records sent) or `none`. The default follows a stated \
+             `enable.auto.commit`, and is `auto` for most libraries other than `java`"),
         key("tasks", Whole(1, 10_000), Value("8"), "for `async-pool`: how many records are processed at once");
     commit_last_record: bool => flag(),
         key("commit_last_record", Boolean, Value("false"),
@@ -139,12 +134,14 @@ section! {
         key("stagger", Duration, Value("\"0s\""), "the time from one worker's start to the next one's");
     stop: Option<Duration>,
         key("stop", Duration, Words("never"), "when they leave their group and end");
+    /// Whether they have a `start`, and the file states their `auto.offset.reset`.
+    states_reset: bool => together(|table| starts::states_reset(table, "consumer", start), |_, _| ());
     /// [`WorkerGroup::consumer_of`] adds to them.
-    consumer: ConsumerConfig => settings(default_consumer(commit, share.is_some()))
+    consumer: ConsumerConfig => settings_stating(default_consumer(share.is_some()), states_reset.then_some(RESET))
+        .map(without_commit_switch, Clone::clone)
         .keeping(&["program", "commit"], |config| config.trial_client != Library::Java),
-        key("consumer", Settings(&WORKER_CONSUMER_SETTINGS), Value("{ \"auto.offset.reset\" = \"earliest\" }"),
-            "settings of their consumers; each static member has its number appended to `group.instance.id`, and \
-             `transaction` defaults to `read_committed`");
+        key("consumer", Settings(&WORKER_CONSUMER_SETTINGS), Value("{}"),
+            "settings of their consumers; each static member has its number appended to `group.instance.id`");
     producer: ProducerConfig => settings(default_producer(commit, &name, version, consumer.trial_client)),
         key("producer", Settings(&PRODUCER_SETTINGS), Value("{}"),
             "settings of their producers, which use their consumers' library by default; with `transaction`, `transactional.id` defaults to their name");
@@ -249,19 +246,40 @@ fn read_program(table: &Table<'_>) -> Option<WorkerProgram> {
 
 fn read_commit(table: &Table<'_>) -> Option<CommitMode> {
     let commit = CommitMode::read(table)?;
-    let Some(library) = library_of(table).filter(|_| table.given(&["commit", "commit_last_record"]).is_empty()) else {
+    let consumer = table.get("consumer");
+    let stated = |key| consumer.as_ref()?.stated(Kind::Consumer, key);
+    let is_auto = stated("enable.auto.commit").and_then(|value| value.as_bool());
+    if !table.given(&["commit", "commit_last_record"]).is_empty() {
+        if is_auto.is_some_and(|is_auto| is_auto != (commit == CommitMode::Auto)) {
+            let message = "`commit` and the consumer's `enable.auto.commit` contradict each other";
+            consumer?.problem(message, "remove one of the two");
+        }
         return Some(commit);
-    };
-    Some(CommitMode::default_of(library))
+    }
+    let library = library_of(table).unwrap_or_default();
+    // The interval has no other use in Java's client.
+    let has_interval = library == Library::Java && stated("auto.commit.interval.ms").is_some();
+    Some(match is_auto {
+        Some(true) => CommitMode::Auto,
+        Some(false) => CommitMode::After,
+        None if has_interval => CommitMode::Auto,
+        None => CommitMode::default_of(library),
+    })
 }
 
-fn default_consumer(commit: CommitMode, is_share: bool) -> ConsumerConfig {
-    let mut config = consumer_defaults();
+/// `commit` has taken over a stated `enable.auto.commit`, and a later change of `commit` must not contradict it.
+fn without_commit_switch(config: ConsumerConfig) -> ConsumerConfig {
+    ConsumerConfig {
+        enable_auto_commit: with_defaults(&ConsumerConfig::default(), config.trial_client).enable_auto_commit,
+        ..config
+    }
+}
+
+fn default_consumer(is_share: bool) -> ConsumerConfig {
+    let mut config = ConsumerConfig::default();
+    // Kafka refuses the acknowledgements that `share` describes in any other mode.
     if is_share {
         config.share_acknowledgement_mode = AcknowledgementMode::Explicit;
-    }
-    if commit == CommitMode::Transaction {
-        config.isolation_level = IsolationLevel::ReadCommitted;
     }
     config
 }

@@ -119,6 +119,11 @@ impl<'a> Table<'a> {
         }
     }
 
+    /// Whether the file has given the key at this path, in this table or in one that was read before it.
+    pub(crate) fn has_read(&self, path: &str) -> bool {
+        self.notes.marks.borrow().contains_key(path)
+    }
+
     /// The key of this name.
     pub(super) fn key(&self, name: &str) -> &'static Key {
         self.section.listed(name)

@@ -262,6 +262,11 @@ pub fn tables<'a, T: 'a>(
 /// A table of Kafka's settings. It is read over `base`, and only what differs from that is written. A client's table is read
 /// over its library's defaults, and written in that library's names.
 pub fn settings<'a, T: KafkaSettings + 'a>(base: T) -> Binding<'a, T> {
+    settings_stating(base, None)
+}
+
+/// The same, and Java's setting `stated` is written even if it has its default.
+pub(crate) fn settings_stating<'a, T: KafkaSettings + 'a>(base: T, stated: Option<&'static str>) -> Binding<'a, T> {
     let unchanged = base.clone();
     let library_of = |config: &T| config.client().map_or(Library::Java, |(_, library)| library);
     let read = move |table: &Table<'_>, names: Names| match table
@@ -284,6 +289,9 @@ pub fn settings<'a, T: KafkaSettings + 'a>(base: T) -> Binding<'a, T> {
         let keys: Vec<String> = writer::changed(field, &unchanged).keys().cloned().collect();
         let mut changed = writer::changed(field, &field.clone().completed(&keys));
         changed.extend(writer::changed(field, &unchanged));
+        if let Some(key) = stated {
+            changed.extend(libraries::spell(field, key).map(|(name, value)| (name.to_owned(), value)));
+        }
         written.put(names[0], writer::settings(&changed));
     })
 }

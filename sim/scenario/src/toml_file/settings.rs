@@ -1,8 +1,7 @@
 //! Kafka's settings as a scenario file knows them: where which may stand, and what Kafka itself derives or refuses.
 
 use broker_core::config::{
-    AcksSetting, AutoOffsetReset, BrokerConfig, ConsumerConfig, Library, ProducerConfig, Setting, SettingType,
-    TopicConfig,
+    AcksSetting, BrokerConfig, ConsumerConfig, Library, ProducerConfig, Setting, SettingType, TopicConfig,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -53,9 +52,8 @@ impl SettingsSection {
 pub fn note_of(key: &str) -> Option<&'static str> {
     match key {
         "auto.offset.reset" => Some(
-            "With `none` its poll ends with an error; `by_duration:PT1H` is an hour ago (KIP-1106). Own programs have Kafka's \
-             default `latest`; consumers and workers of scenario files have `earliest`, so that what they missed can be \
-             judged.",
+            "With `none` its poll ends with an error; `by_duration:PT1H` is an hour ago (KIP-1106). With `latest`, consumers and workers that \
+             start with the trial still begin at the start of the log, as an existing group would.",
         ),
         "trial.client" => Some(
             "Without it, a table with librdkafka's names is librdkafka's, and a worker's producer is of its \
@@ -216,7 +214,7 @@ pub fn section(kind: Kind) -> SettingsSection {
         Kind::Consumer => (
             "consumers.config",
             "a consumer",
-            toml::Table::try_from(consumer_defaults()),
+            toml::Table::try_from(ConsumerConfig::default()),
         ),
     };
     SettingsSection {
@@ -225,15 +223,6 @@ pub fn section(kind: Kind) -> SettingsSection {
         whose,
         settings: kind.modelled(),
         defaults: defaults.expect("settings are numbers, texts and truth values"),
-    }
-}
-
-/// A scenario's consumers begin at the first record unless the file says otherwise: what they missed could not be judged.
-#[must_use]
-pub fn consumer_defaults() -> ConsumerConfig {
-    ConsumerConfig {
-        auto_offset_reset: AutoOffsetReset::Earliest,
-        ..ConsumerConfig::default()
     }
 }
 

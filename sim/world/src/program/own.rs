@@ -108,6 +108,7 @@ impl OwnProgram {
             start: self.instances.start,
             stagger: self.instances.stagger,
             stop: None,
+            states_reset: false,
             consumer: ConsumerConfig::default(),
             producer: ProducerConfig::default(),
         })

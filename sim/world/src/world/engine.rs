@@ -179,7 +179,8 @@ impl<'a> World<'a> {
             spare.membership = Membership::Spare;
         }
         let programs = cast.members.iter().map(|member| Running::new(member.endpoints.clone()));
-        let station = Box::new(Station::new(clients, programs.collect(), scenario));
+        let mut station = Box::new(Station::new(clients, programs.collect(), scenario));
+        station.unread = super::running_system::unread(scenario, &cast);
         let places = nodes.iter().enumerate().map(|(place, node)| (node.id, place));
         let places = places.collect();
         let mut addresses = SortedMap::new();

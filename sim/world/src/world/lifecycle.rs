@@ -38,6 +38,10 @@ impl World<'_> {
                     id,
                     roles: self.roles[index],
                     directories,
+                    uptime: match self.now {
+                        0 => super::running_system::uptime(self.seed, id),
+                        _ => core::time::Duration::ZERO,
+                    },
                     random: Random::new(self.seed, &format!("node {id} run {incarnation}")),
                 };
                 self.nodes[index].machine = Some((self.node_factory)(new));

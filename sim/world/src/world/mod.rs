@@ -8,7 +8,8 @@
 //! on their way · `lifecycle` start, death, pause · `plan`, `faults`, `filters`, `load_balancer`, `target` the fault
 //! plan · `node`, `network`, `disk` the hardware, with `cores`, `kafka_cpu`, `drives`, `sockets`, `flows`,
 //! `page_cache`, `write_back`, `stalls` · `host` the executor of programs · `drivers`, `steps` Trial's own clients ·
-//! `scaler`, `scaling`, `deployment` autoscaling · `external` real clients · `record` digest, history and trace ·
+//! `scaler`, `scaling`, `deployment` autoscaling · `running_system` phases of timers and first positions · `external` real clients ·
+//! `record` digest, history and trace ·
 //! `queue`, `rope` the tools.
 
 mod append_stall;
@@ -48,6 +49,7 @@ mod queue;
 mod real_brokers;
 mod record;
 mod rope;
+mod running_system;
 mod scaler;
 mod scaling;
 mod segment;
@@ -63,6 +65,8 @@ mod usage;
 mod warm_start;
 mod watch;
 mod write_back;
+
+use core::time::Duration;
 
 use broker_core::broker::{Broker, Roles, Server};
 use broker_core::config::BrokerConfig;
@@ -202,6 +206,8 @@ pub(crate) struct NewNode {
     pub(crate) roles: Roles,
     /// Its data folders: each disk that it gets has others.
     pub(crate) directories: Directories,
+    /// How long it has been running. Only a first process predates the trial.
+    pub(crate) uptime: Duration,
     /// For its machine.
     pub(crate) random: Random,
 }
@@ -229,6 +235,10 @@ fn brokers(scenario: &Scenario) -> NodeFactory {
         let config = BrokerConfig {
             broker_rack: cluster.rack_of(new.id.0).map(str::to_owned),
             log_tail_cache_bytes,
+            trial_uptime_ms: match new.uptime {
+                Duration::ZERO => None,
+                drawn => cluster.config.trial_uptime_ms.or(Some(drawn.as_millis() as u64)),
+            },
             ..cluster.config.clone()
         };
         let broker = Broker::new(new.now, server, config, quirks, new.random);

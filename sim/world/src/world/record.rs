@@ -80,6 +80,9 @@ impl World<'_> {
     /// A machine states a fact.
     #[inline(always)]
     pub(super) fn state_fact(&mut self, index: usize, event: Event) {
+        if !self.station.unread.is_empty() {
+            self.follow_positions(index, &event);
+        }
         // These come with every batch or commit, and change nothing in the world.
         let is_routine = matches!(
             event,

@@ -67,7 +67,7 @@ const _: () = { use sim::toml_file::keys::{Default, Form, Key, Rule, Section, Se
 const _: () = { use sim::toml_file::overlay::{overlay}; };
 const _: () = { use sim::toml_file::reader::{LONGEST, Marks, Named, Notes, Table, Value}; };
 const _: () = { use sim::toml_file::section::{Binding, Field, Fields, derived, optional, plain, settings, table, tables, together, value}; };
-const _: () = { use sim::toml_file::settings::{KafkaSettings, SettingsSection, bounds, consumer_defaults, idempotence_conflict, note_of, section, settings_sections, too_large, too_small, type_in_words, unit_of}; };
+const _: () = { use sim::toml_file::settings::{KafkaSettings, SettingsSection, bounds, idempotence_conflict, note_of, section, settings_sections, too_large, too_small, type_in_words, unit_of}; };
 const _: () = { use sim::toml_file::sources::{Sources}; };
 const _: () = { use sim::toml_file::writer::{Written, differences, duration, float, inline, list, signed_duration, text, texts}; };
 const _: () = { use sim::trial::{Happened, History, HistoryEvent, Judgement, Keep, Outcome, Partition, Read, Run, Sent, Sweep, Trial, Verdict, View, Wanted, Word, Worked, follow, run, run_with_leak}; };
@@ -2482,7 +2482,6 @@ const _: () = {
     fn _traits() where SettingsSection: Send + Sync + std::fmt::Debug {}
 };
 const _: () = { fn bounds(a: &Setting) -> (u64, u64) { sim::toml_file::settings::bounds(a) } };
-const _: () = { fn consumer_defaults() -> ConsumerConfig { sim::toml_file::settings::consumer_defaults() } };
 const _: () = { fn idempotence_conflict(a: &ProducerConfig) -> Option<(&'static str, &'static str)> { sim::toml_file::settings::idempotence_conflict(a) } };
 const _: () = { fn note_of(a: &str) -> Option<&'static str> { sim::toml_file::settings::note_of(a) } };
 const _: () = { fn section(a: Kind) -> SettingsSection { sim::toml_file::settings::section(a) } };

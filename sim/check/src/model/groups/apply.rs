@@ -135,7 +135,8 @@ impl Model {
             return;
         }
         let reader = self.groups.workers.of_group(&group.id).find(|workers| {
-            workers.consumer.auto_offset_reset != AutoOffsetReset::Latest
+            (workers.consumer.auto_offset_reset != AutoOffsetReset::Latest
+                || self.contract.established.contains(&workers.name))
                 && workers.subscription().any(|name| Some(name) == topic)
         });
         if let Some(workers) = reader {

@@ -1,6 +1,7 @@
 //! How long records take, and how long partitions take none.
 
-use std::collections::BTreeSet;
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::{IndexedMap, SortedMap};
@@ -51,9 +52,31 @@ struct Taken {
     latencies: [Option<Distribution>; SPANS.len()],
     /// Whether `each` is kept.
     keeps_each: bool,
+    /// When the load ends.
+    end: SimTime,
+    longest: SortedMap<(Span, TopicId), Longest>,
     each: IndexedMap<(Quantity, Option<NodeId>, Route), Samples>,
     /// Otherwise, only the distribution of each client with each topic is.
     by_client: IndexedMap<(Quantity, Option<NodeId>, TopicId), Distribution>,
+}
+
+/// The longest waits of each topic's records, by its name.
+pub(crate) type Waits = BTreeMap<(Span, String), Longest>;
+
+/// Waits below [`Longest::LEAST`] count as none.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub(crate) struct Longest {
+    pub ever: Duration,
+    /// How long the oldest record had waited when the load ended.
+    pub at_end: Duration,
+}
+
+impl Longest {
+    pub const LEAST: Duration = Duration::from_secs(1);
+
+    fn add(&mut self, other: Longest) {
+        (self.ever, self.at_end) = (self.ever.max(other.ever), self.at_end.max(other.at_end));
+    }
 }
 
 /// The topic of a record, and that of its original if it is a retry.
@@ -75,6 +98,7 @@ struct Wait {
 pub struct Times {
     early: Early,
     latencies: Latencies,
+    pub(crate) waits: Waits,
     parts: Vec<Part>,
     /// The latencies by program and topic, in a trial that has no `parts`.
     by_client: Vec<(Span, String, String, Distribution)>,
@@ -128,6 +152,12 @@ impl Stopwatch {
             },
             ..Stopwatch::default()
         }
+    }
+
+    /// The same for a load that ends at this time.
+    pub fn until(mut self, end: SimTime) -> Stopwatch {
+        self.taken.end = end;
+        self
     }
 
     /// A machine stated a fact.
@@ -275,8 +305,13 @@ impl Stopwatch {
                 .and_modify(|all| all.add(own))
                 .or_insert_with(|| own.clone());
         }
+        let mut waits = Waits::new();
+        for ((span, topic), longest) in self.taken.longest {
+            waits.entry((span, name(topic))).or_default().add(longest);
+        }
         Times {
             early: self.taken.early,
+            waits,
             latencies,
             parts: parts.collect(),
             by_client,
@@ -309,6 +344,18 @@ impl Taken {
                 let nanos = now.0 - first.0;
                 distribution.record_many(nanos, count);
                 self.early.record(span, Time { at: now, nanos, count });
+                if nanos >= Longest::LEAST.as_nanos() as u64 {
+                    let at_end = if now > self.end {
+                        self.end.0.saturating_sub(first.0)
+                    } else {
+                        0
+                    };
+                    let [ever, at_end] = [nanos, at_end].map(Duration::from_nanos);
+                    self.longest
+                        .entry((span, route.0))
+                        .or_default()
+                        .add(Longest { ever, at_end });
+                }
             }
         }
         if self.keeps_each {

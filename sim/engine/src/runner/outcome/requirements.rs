@@ -46,6 +46,7 @@ pub(in crate::runner) struct Trial<'a> {
     pub invariants: &'a std::collections::BTreeMap<usize, Option<bool>>,
     pub faults: &'a [Injected<'a>],
     pub activity: &'a Activity,
+    pub pending: super::pending::Pending<'a>,
 }
 
 /// Why a requirement that was not missed is not met either.
@@ -95,7 +96,8 @@ impl Trial<'_> {
         let subjects = self.subjects(limit, miss.is_some());
         let evidence = unknown(self.why_unpromised(limit))
             .and_then(|()| self.evidence(limit))
-            .and_then(|()| self.is_modelled(limit));
+            .and_then(|()| self.is_modelled(limit))
+            .and_then(|()| unknown(self.pending.why_unchecked(limit)));
         let mut result = decide(limit.open(), miss, evidence);
         result.subjects = subjects;
         result

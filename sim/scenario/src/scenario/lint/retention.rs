@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{AutoOffsetReset, TopicConfig};
+use broker_core::config::{AutoOffsetReset, SLOW_TIMER, TopicConfig};
 
 use super::Lint;
 use crate::scenario::Topic;
@@ -38,12 +38,15 @@ impl Lint<'_> {
         }
     }
 
-    /// The first time after `time` at which the brokers enforce retention, if it is within the scenario's duration.
+    /// The time after `time` by which every seed's brokers have enforced retention, if it is within the duration.
     pub(super) fn retention_check_after(&self, time: Duration) -> Option<Duration> {
         let config = &self.scenario.cluster.config;
         let first = u128::from(config.log_initial_task_delay_ms);
         let interval = u128::from(config.log_retention_check_interval_ms);
         let check = match time.as_millis().checked_sub(first) {
+            Some(_) if interval > SLOW_TIMER.as_millis() && config.trial_uptime_ms != Some(0) => {
+                time.as_millis() + interval
+            }
             Some(since) => first + (since / interval + 1) * interval,
             None => first,
         };
@@ -150,8 +153,8 @@ impl Lint<'_> {
         }
         let config = &scenario.cluster.config;
         let message = format!(
-            "records of `{}` expire after {}, but are never deleted: there is no later retention check within \
-             `duration` (first at {}, then every {})",
+            "records of `{}` expire after {}, but may never be deleted: no later retention check is sure to come \
+             within `duration` (first at {}, then every {})",
             topic.name,
             show_duration(retention),
             show_duration(Duration::from_millis(config.log_initial_task_delay_ms)),

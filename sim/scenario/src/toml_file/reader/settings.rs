@@ -133,6 +133,18 @@ impl Value<'_> {
         library_of(&entries(self.value.as_table()?))
     }
 
+    /// The value that a table of settings gives `key`, under any of its names. Mistakes are left to [`Value::settings`].
+    pub(crate) fn stated(&self, kind: Kind, key: &str) -> Option<toml::Value> {
+        let entries = entries(self.value.as_table()?);
+        let library = library_of(&entries).unwrap_or_default();
+        entries.iter().find_map(
+            |entry| match interpret(kind, library, entry.name, entry.text.as_deref()?) {
+                Meaning::Sets(setting, value, _) if setting.key == key => Some(value),
+                _ => None,
+            },
+        )
+    }
+
     /// Whether it is this word.
     pub(crate) fn is_word(&self, word: &str) -> bool {
         self.value.as_str() == Some(word)
@@ -156,15 +168,7 @@ impl Value<'_> {
             _ => name,
         };
         if let Some((_, hint)) = section.derived.iter().find(|(derived, _)| *derived == key) {
-            // A library may name the opposite, as franz-go does with `DisableAutoCommit`.
-            let hint = match &meaning {
-                Meaning::Sets(_, toml::Value::Boolean(is_auto), _) if name != key => {
-                    let commit = if *is_auto { "auto" } else { "after" };
-                    format!("remove it, and say `commit = \"{commit}\"`")
-                }
-                _ => (*hint).to_owned(),
-            };
-            return Err(at_name(format!("`{name}` of a worker follows from its other keys")).hint(hint));
+            return Err(at_name(format!("`{name}` of a worker follows from its other keys")).hint(*hint));
         }
         let target = |name: &str| librdkafka::definition(kind, name).map(|definition| definition.name);
         let is_alias = |other: &&Given<'_>| match library {

@@ -11,6 +11,7 @@ mod sharing;
 mod shortfall;
 mod timers;
 mod transactions;
+mod unread;
 mod values;
 
 use std::collections::VecDeque;
@@ -37,6 +38,7 @@ pub(crate) use self::shortfall::Wait;
 use self::timers::Unwatched;
 use self::transactions::Transacting;
 pub(crate) use self::transactions::{Call, CallId};
+pub(crate) use self::unread::Unread;
 pub(crate) use self::values::JsonText;
 use super::client::{ClientMachine, NewClient};
 use crate::address;
@@ -131,6 +133,8 @@ pub(crate) struct Station {
     recreated: SortedMap<TopicId, TopicName>,
     /// How many partitions the latest of each name has. If a client caused its creation, that may be fewer than before.
     pub(crate) partition_counts: SortedMap<TopicName, usize>,
+    /// The readers that still begin at the start of some logs.
+    pub(crate) unread: Vec<Unread>,
     /// When the topics were created or the warm start ended, whichever was later.
     pub(crate) load_start: SimTime,
     /// When the trial began to end, perhaps before its duration. Producers that restart then send nothing more.
@@ -348,6 +352,7 @@ impl Station {
             let id = config.transactional_id.as_deref();
             client.transacting = id.map(|id| Box::new(Transacting::new(id.into())));
         }
+        self.show_unread(index);
         self.touch(index);
         if let Some(opening) = opening {
             self.write(index, opening);

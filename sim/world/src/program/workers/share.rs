@@ -25,7 +25,7 @@ use crate::scenario::{CommitMode, OnFailure, ShareMember};
 pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> Exit {
     let group = Arc::clone(&hands.group);
     let mut consumer = hands.env.share_consumer(ConsumerConfig {
-        // The workers' default of `earliest` is a config of their group.
+        // A share group's reset policy is a config of the group.
         auto_offset_reset: ConsumerConfig::default().auto_offset_reset,
         ..group.consumer_of(number)
     });

@@ -388,6 +388,7 @@ impl Primitives for Acting<'_, World<'_>> {
         let topic = topic.into();
         self.world
             .order(|admin, now| admin.create_partitions(now, topic, partitions));
+        self.world.phase_metadata_refreshes();
     }
 
     fn delete_records(&mut self, topic: &str, before: Option<u32>) -> bool {

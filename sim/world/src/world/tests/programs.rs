@@ -369,6 +369,7 @@ fn records_arrive_as_they_were_sent() {
         processing: US * 10,
         start: Duration::ZERO,
         schedule: Vec::new(),
+        states_reset: false,
         config: ConsumerConfig {
             auto_offset_reset: broker_core::config::AutoOffsetReset::Earliest,
             ..ConsumerConfig::default()
