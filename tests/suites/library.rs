@@ -8,6 +8,7 @@ mod causes;
 mod changing_load;
 mod counts;
 mod damage;
+mod defaults;
 mod dependencies;
 mod endings;
 mod guarded;

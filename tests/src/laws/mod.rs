@@ -12,6 +12,7 @@ mod doubts;
 mod failed_commands;
 mod folder;
 mod giving_up;
+mod going_on;
 mod harm;
 mod measures;
 mod more_harm;
@@ -21,6 +22,7 @@ mod records;
 mod recount;
 mod scenario;
 mod spelling;
+mod stated_defaults;
 mod stopping;
 mod tally;
 mod untested;
@@ -57,6 +59,8 @@ const LAWS: &[Law] = &[
     failed_commands::LAW,
     doubts::PASSES,
     doubts::WAYS_OUT,
+    going_on::LAW,
+    stated_defaults::LAW,
 ];
 
 /// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses

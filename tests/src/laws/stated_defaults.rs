@@ -1,0 +1,78 @@
+//! Law 15: writing out Kafka's settings at Kafka's defaults changes no result.
+
+use serde_json::{Value, json};
+
+use super::folder::statuses;
+use super::going_on::with_new_partitions;
+use super::scenario::Scenario;
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "15 stating a default changes nothing",
+    share: 0.15,
+    check,
+};
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    let limited = case.limited().with("forbid", json!(["lost", "skipped", "repeated"]));
+    let variants = [
+        Some(("new partitions", with_new_partitions(&limited))),
+        Some(("its own faults", limited)),
+    ];
+    let Some((part, first)) = case.choose(LAW.name, variants) else {
+        return;
+    };
+    let second = with_defaults(&first);
+    let results = [&first, &second].map(|scenario| {
+        let json = case.trial.run(scenario).json;
+        (statuses(&json["requirements"]), json["record_counts"].clone())
+    });
+    checks.held(part, 1);
+    if results[0] != results[1] {
+        checks.broke(part, format!("the results differ: {results:?}"), &[first, second]);
+    }
+}
+
+fn with_defaults(scenario: &Scenario) -> Scenario {
+    let mut stated = scenario.clone();
+    let brokers = json!({
+        "num.partitions": 1,
+        "default.replication.factor": 1,
+        "log.retention.check.interval.ms": 300_000,
+        "auto.leader.rebalance.enable": true,
+    });
+    state(&mut stated.file["cluster"]["config"], &brokers);
+    let topics = json!({ "retention.ms": 604_800_000, "cleanup.policy": "delete" });
+    let producers = json!({ "acks": "all", "delivery.timeout.ms": 120_000, "metadata.max.age.ms": 300_000 });
+    for (list, key, defaults) in [("topics", "config", topics), ("producers", "config", producers)] {
+        let edited = stated.editing(list, |table| state(&mut table[key], &defaults));
+        stated = edited.unwrap_or(stated);
+    }
+    for (list, key) in [("workers", "consumer"), ("consumers", "config")] {
+        let edited = stated.editing(list, |table| {
+            let mut defaults = json!({ "isolation.level": "read_uncommitted", "max.poll.records": 500 });
+            // This is an exception. A file must say whether a group that starts late owes the earlier records.
+            if table.get("start").is_none() {
+                defaults["auto.offset.reset"] = json!("latest");
+            }
+            if table.get("share").is_none() {
+                state(&mut table[key], &defaults);
+            }
+        });
+        stated = edited.unwrap_or(stated);
+    }
+    stated
+}
+
+/// Adds the defaults that a table of settings leaves out, unless it is another library's.
+fn state(settings: &mut Value, defaults: &Value) {
+    if settings.get("trial.client").is_some() {
+        return;
+    }
+    for (key, default) in defaults.as_object().expect("defaults are a table") {
+        if settings.get(key).is_none() {
+            settings[key] = default.clone();
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Kafka's defaults in scenario files, the phases of slow timers, and the harm that waits for them.
+
+use reports::account::Count;
+use reports::requirements::Status;
+use sim::scenario::parse::parse;
+use sim::scenario::write::to_toml;
+use sim::scenario::{CommitMode, Scenario};
+use sim::trial::{Outcome, Wanted};
+
+const NEW_PARTITIONS: &str = "{ at = '20s', create_partitions = { topic = 'orders', partitions = 4 } }";
+const EARLIEST: &str = "consumer = { 'auto.offset.reset' = 'earliest' }";
+
+/// The parts of a file, each as TOML.
+#[derive(Clone, Copy, Default)]
+struct Shop<'a> {
+    top: &'a str,
+    brokers: &'a str,
+    topic: &'a str,
+    producer: &'a str,
+    worker: &'a str,
+    faults: &'a str,
+}
+
+impl Shop<'_> {
+    fn text(self, seconds: u32) -> String {
+        let Shop {
+            top,
+            brokers,
+            topic,
+            producer,
+            worker,
+            faults,
+        } = self;
+        format!(
+            "duration = '{seconds}s'\n{top}\nfaults = [{faults}]\n\
+             [cluster.config]\n'offsets.topic.num.partitions' = 1\n{brokers}\n\
+             [[topics]]\nname = 'orders'\npartitions = 2\nconfig = {{ {topic} }}\n\
+             [[producers]]\nname = 'shop'\ntopic = 'orders'\nrate = 5\n\
+             keys = {{ distribution = 'uniform', count = 100 }}\n{producer}\n\
+             [[workers]]\nname = 'billing'\ntopics = ['orders']\n{worker}"
+        )
+    }
+
+    fn run(self, seconds: u32, seed: u64) -> Outcome {
+        sim::trial::run(&read(&self.text(seconds)), seed, Wanted::default())
+    }
+
+    /// The status and the reason of the file's one limit.
+    fn result(self, seconds: u32) -> (Status, String) {
+        let outcome = self.run(seconds, 0);
+        let limit = outcome.details.requirements.iter().find(|one| !one.subjects.is_empty());
+        let limit = limit.expect("the file has a limit");
+        (limit.status, limit.reason.clone())
+    }
+
+    #[track_caller]
+    fn assert_doubts(self, seconds: u32, words: &str) {
+        let (status, reason) = self.result(seconds);
+        assert!(
+            status == Status::NotChecked && reason.contains(words),
+            "{status:?}: {reason}"
+        );
+    }
+
+    #[track_caller]
+    fn assert_is(self, seconds: u32, expected: Status) {
+        let (status, reason) = self.result(seconds);
+        assert_eq!(status, expected, "{reason}");
+    }
+}
+
+fn read(text: &str) -> Scenario {
+    parse("shop", "shop.toml", text).unwrap_or_else(|error| panic!("{error}")).scenario
+}
+
+fn skipped(outcome: &Outcome) -> u64 {
+    outcome.details.account.sum(Count::Skipped).records
+}
+
+#[test]
+fn a_group_that_starts_with_the_trial_reads_from_the_start() {
+    // The worker dies before its first commit, so it begins twice.
+    let faults = "{ at = '6s', for = '1s', kill = 'client billing/1' }";
+    for worker in ["", "consumer = { 'auto.offset.reset' = 'latest' }"] {
+        let worker = &format!("commit = 'auto'\n{worker}");
+        let shop = Shop {
+            top: "forbid = ['skipped']",
+            worker,
+            faults,
+            ..Shop::default()
+        };
+        shop.assert_is(15, Status::Met);
+    }
+}
+
+#[test]
+fn a_group_without_offsets_restarts_at_the_end() {
+    let faults = "{ at = '10s', for = '5s', stop = 'client billing/1' }";
+    assert!(
+        skipped(
+            &Shop {
+                worker: "commit = 'none'",
+                faults,
+                ..Shop::default()
+            }
+            .run(25, 0)
+        ) >= 25
+    );
+}
+
+#[test]
+fn new_partitions_follow_the_reset_policy() {
+    let shop = Shop {
+        top: "forbid = ['skipped']",
+        producer: "config = { 'metadata.max.age.ms' = 2000 }",
+        worker: "consumer = { 'metadata.max.age.ms' = 30000 }",
+        faults: NEW_PARTITIONS,
+        ..Shop::default()
+    };
+    shop.assert_is(45, Status::Missed);
+    let worker = "consumer = { 'metadata.max.age.ms' = 30000, 'auto.offset.reset' = 'earliest' }";
+    Shop { worker, ..shop }.assert_is(45, Status::Met);
+    // The group finds them first, but nothing promises that.
+    let worker = "consumer = { 'metadata.max.age.ms' = 1000 }";
+    let producer = "config = { 'metadata.max.age.ms' = 30000 }";
+    Shop {
+        worker,
+        producer,
+        ..shop
+    }
+    .assert_doubts(45, "\"auto.offset.reset\" = \"earliest\"");
+}
+
+#[test]
+fn a_late_group_must_state_where_it_begins() {
+    let top = "measures = [{ that = 'time_lag(billing)', below = '1m' }]";
+    let late = Shop {
+        top,
+        worker: "start = '10s'",
+        ..Shop::default()
+    };
+    late.assert_doubts(25, "state its `auto.offset.reset`");
+    Shop {
+        top: "forbid = ['skipped']",
+        ..late
+    }
+    .assert_is(25, Status::Missed);
+    let worker = &format!("start = '10s'\n{EARLIEST}");
+    Shop { worker, ..late }.assert_is(25, Status::Met);
+
+    let stated = Shop {
+        worker: "start = '10s'\nconsumer = { 'auto.offset.reset' = 'latest' }",
+        ..late
+    };
+    let (_, reason) = stated.result(25);
+    assert!(!reason.contains("starts late"), "{reason}");
+    for shop in [late, stated] {
+        let scenario = read(&shop.text(25));
+        assert_eq!(read(&to_toml(&scenario)).workers, scenario.workers);
+    }
+}
+
+#[test]
+fn trials_keys_give_way_to_stated_settings() {
+    let size = |brokers: &str, topic: &str| {
+        let scenario = read(&format!(
+            "cluster.config = {{ {brokers} }}\ntopics = [{{ name = 'orders'{topic} }}]"
+        ));
+        (scenario.topics[0].partitions, scenario.topics[0].replication_factor)
+    };
+    let stated = "'num.partitions' = 6, 'default.replication.factor' = 1";
+    assert_eq!(size("", ""), (1, 3));
+    assert_eq!(size(stated, ""), (6, 1));
+    assert_eq!(size(stated, ", partitions = 1, replication_factor = 2"), (1, 2));
+
+    let text = |worker| {
+        Shop {
+            worker,
+            ..Shop::default()
+        }
+        .text(10)
+    };
+    for (worker, commit) in [
+        ("", CommitMode::After),
+        ("consumer = { 'enable.auto.commit' = true }", CommitMode::Auto),
+        ("consumer = { 'auto.commit.interval.ms' = 1000 }", CommitMode::Auto),
+        (
+            "consumer = { 'trial.client' = 'aiokafka', enable_auto_commit = false }",
+            CommitMode::After,
+        ),
+        (
+            "commit = 'before'\nconsumer = { 'enable.auto.commit' = false }",
+            CommitMode::Before,
+        ),
+    ] {
+        assert_eq!(read(&text(worker)).workers[0].commit, commit, "{worker}");
+    }
+    let error = parse(
+        "shop",
+        &text("commit = 'after'\nconsumer = { 'enable.auto.commit' = true }"),
+    )
+    .unwrap_err();
+    assert!(error.to_string().contains("contradict"), "{error}");
+}
+
+#[test]
+fn seeds_differ_in_which_client_finds_new_partitions_first() {
+    let shop = Shop {
+        producer: "config = { 'metadata.max.age.ms' = 70000 }",
+        worker: "consumer = { 'metadata.max.age.ms' = 70000 }",
+        faults: NEW_PARTITIONS,
+        ..Shop::default()
+    };
+    let skips = Vec::from_iter((0..8).map(|seed| skipped(&shop.run(95, seed))));
+    assert!(skips.contains(&0) && skips.iter().any(|count| *count > 20), "{skips:?}");
+}
+
+#[test]
+fn keys_that_would_move_after_the_load_are_not_checked() {
+    let shop = Shop {
+        top: "forbid = ['key-moved']",
+        producer: "config = { 'metadata.max.age.ms' = 60000 }",
+        faults: NEW_PARTITIONS,
+        ..Shop::default()
+    };
+    shop.assert_doubts(30, "raise `duration` to 100s");
+    shop.assert_is(100, Status::Missed);
+    Shop { faults: "", ..shop }.assert_is(30, Status::Met);
+}
+
+#[test]
+fn records_that_only_the_retention_check_spares_are_not_checked() {
+    let shop = Shop {
+        top: "forbid = ['skipped']",
+        brokers: "'trial.uptime.ms' = 0",
+        topic: "'retention.ms' = 20000, 'segment.ms' = 5000",
+        faults: "{ at = '20s', for = '40s', stop = 'client billing/1' }",
+        ..Shop::default()
+    };
+    shop.assert_doubts(70, "log.retention.check.interval.ms");
+    Shop {
+        brokers: "'log.retention.check.interval.ms' = 1000",
+        ..shop
+    }
+    .assert_is(70, Status::Missed);
+    // The check at 30 s is followed by one at 55 s.
+    Shop {
+        brokers: "'trial.uptime.ms' = 275000",
+        ..shop
+    }
+    .assert_is(70, Status::Missed);
+    Shop {
+        topic: "'retention.ms' = 60000, 'segment.ms' = 5000",
+        ..shop
+    }
+    .assert_is(70, Status::Met);
+}
+
+#[test]
+fn a_fault_that_is_open_before_a_timeout_leaves_a_doubt() {
+    let sends = Shop {
+        top: "forbid = ['failed']",
+        faults: "{ at = '10s', partition = [['client shop/1'], ['all']] }",
+        ..Shop::default()
+    };
+    sends.assert_doubts(30, "delivery.timeout.ms");
+    sends.assert_is(150, Status::Missed);
+    let faults = "{ at = '10s', for = '20s', partition = [['client shop/1'], ['all']] }";
+    Shop { faults, ..sends }.assert_is(30, Status::Met);
+    // The cluster has recovered from this one.
+    Shop {
+        faults: "{ at = '10s', kill = 'leader of orders/0' }",
+        ..sends
+    }
+    .assert_is(40, Status::Met);
+
+    let members = Shop {
+        top: "at_most = { repeated = 1000 }",
+        worker: "count = 2",
+        faults: "{ at = '10s', pause = 'client billing/1' }",
+        ..Shop::default()
+    };
+    members.assert_doubts(30, "session.timeout.ms");
+    members.assert_is(70, Status::Met);
+}
