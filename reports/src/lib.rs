@@ -26,7 +26,7 @@
 //! | [`run`] | a whole run for pages of CI systems: Markdown, annotations, JUnit XML (feature `junit`) |
 //! | [`summary`] | the table that the command prints after a run |
 //! | [`verdict`] | the word for how a trial came out |
-//! | [`whole`] | files that are there whole or not at all |
+//! | [`whole`] | writes files whole, and never over those of the user |
 //!
 //! Nothing here reads a clock, the environment or a system font: equal records give equal bytes on every machine.
 //! The crate knows neither the simulator nor the broker; `sim` fills the record in.

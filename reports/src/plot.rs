@@ -34,8 +34,8 @@ mod table;
 mod throughput;
 mod ticks;
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use reports_paint::text;
 
@@ -197,13 +197,22 @@ pub fn table(name: &str, table: &Table, dir: &Path) -> Result<Vec<PathBuf>, Plot
     write(vec![(name.to_owned(), table::scene(table))], dir)
 }
 
+/// Refuses a plot if one of its two files could not be replaced.
+///
+/// # Errors
+/// [`PlotError::Io`] with that file.
+#[doc(hidden)]
+pub fn check(name: &str, dir: &Path) -> Result<(), PlotError> {
+    ["svg", "png"].iter().try_for_each(|ending| {
+        let path = dir.join(format!("{}.{ending}", escape::file_name(name)));
+        (whole::Output::at(&path).check()).map_err(|source| PlotError::Io { path, source })
+    })
+}
+
 fn write(scenes: Vec<(String, scene::Scene)>, dir: &Path) -> Result<Vec<PathBuf>, PlotError> {
-    fs::create_dir_all(dir).map_err(|source| PlotError::Io {
-        path: dir.to_owned(),
-        source,
-    })?;
     let mut written = Vec::new();
     for (name, scene) in scenes {
+        check(&name, dir)?;
         let scene = scene.fitted();
         let files = [
             ("svg", svg::draw(&scene).map(String::into_bytes)),

@@ -172,7 +172,6 @@ impl RunSummary {
     /// # Errors
     /// What the file system says.
     pub fn save(&self, folder: &Path) -> std::io::Result<()> {
-        std::fs::create_dir_all(folder)?;
         let mut stored = self.clone();
         for ScenarioSummary { row, .. } in &mut stored.scenarios {
             row.details.requirements = row.requirements();

@@ -1,8 +1,8 @@
 //! The curves of a run's seeds: their file, and the plots of their median and band.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use reports::curves::Curves;
 use reports::escape::relative_path;
@@ -59,7 +59,10 @@ impl BandsError {
     pub fn exit(&self) -> Exit {
         match self {
             BandsError::Read(..) => Exit::Usage,
-            BandsError::Write(..) | BandsError::Plot(_) => Exit::Internal,
+            BandsError::Write(_, cause) | BandsError::Plot(PlotError::Io { source: cause, .. }) => {
+                Exit::of_write(cause)
+            }
+            BandsError::Plot(_) => Exit::Internal,
         }
     }
 }
@@ -143,19 +146,19 @@ impl Bands {
         for scenario in &summary.scenarios {
             let folder = folder.join(relative_path(&scenario.row.scenario));
             for plot in ["seeds", "baseline", "kafka"] {
-                stale.extend(["svg", "png"].map(|ending| folder.join(plot).with_extension(ending)));
+                // A PNG is recognised by its SVG.
+                stale.extend(["png", "svg"].map(|ending| folder.join(plot).with_extension(ending)));
             }
         }
         for path in stale.iter().filter(|path| path.is_file()) {
-            fs::remove_file(path).map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
+            (whole::Output::at(path).remove()).map_err(|cause| BandsError::Write(path.display().to_string(), cause))?;
         }
         if self.scenarios.is_empty() {
             return Ok(());
         }
         let path = folder.join(FILE);
         let json = serde_json::to_vec(self).expect("numbers and texts are JSON");
-        let written = fs::create_dir_all(folder).and_then(|()| whole::write(&path, &json));
-        written.map_err(|cause| BandsError::Write(path.display().to_string(), cause))
+        whole::write(&path, &json).map_err(|cause| BandsError::Write(path.display().to_string(), cause))
     }
 
     /// Plots each scenario that has several seeds, and together those that share a `compare` value.

@@ -8,11 +8,13 @@ use reports::capacity::Point;
 use reports::escape::terminal;
 use reports::latency::Span;
 use reports::numbers::{counted, decimal, size, time};
+use reports::{plot, whole};
 use serde::Serialize;
 use sim_engine::runner::Wanted;
 use sim_engine::runner::outcome::Signature;
 use sim_engine::sweep::capacity::{Assessment, assess, final_rate, offered, scaled, search, sustained};
 use sim_engine::sweep::executor::Executor;
+use sim_engine::sweep::keep::KeepError;
 use sim_engine::sweep::pool::in_order;
 use sim_history::units::{show_count, show_duration, show_small};
 use sim_scenario::scenario::Scenario;
@@ -170,6 +172,11 @@ fn designs(args: &CapacityArgs, scenario: &Scenario) -> Result<Vec<Design>, Stri
 /// Every trial of the search in a line, and a plot.
 fn alone(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executor, voice: &mut Voice) -> Exit {
     let Design { scenario, .. } = design;
+    let name = scenario.name.replace('/', "-");
+    let writable = whole::probe(&args.out).map_err(KeepError::at(&args.out));
+    if let Err(error) = writable.and_then(|()| Ok(plot::check(&name, &args.out)?)) {
+        return PlanError::from(error).report(voice);
+    }
     voice.say("   records/s  carried  publish p50       p99  end to end p99     behind  busiest");
     voice.flush();
     let found = explore(
@@ -206,8 +213,7 @@ fn alone(design: &Design, seed: u64, args: &CapacityArgs, executor: &dyn Executo
         ));
         voice.say(storage(scenario, point));
     }
-    let name = scenario.name.replace('/', "-");
-    match reports::plot::capacity(&name, &points, &args.out) {
+    match plot::capacity(&name, &points, &args.out) {
         Ok(paths) => voice.say(terminal(&format!("plot: {}", paths[0].display()))),
         Err(error) => {
             voice.report(format!("error: failed to {error}"));

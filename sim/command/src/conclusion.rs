@@ -116,6 +116,11 @@ impl Conclusion {
         self.exit = self.exit.or_worse(exit);
     }
 
+    /// Whether it is a pass in which everything was checked.
+    pub fn is_pass(self) -> bool {
+        self.decide(true).0 == Exit::AsExpected
+    }
+
     /// Prints the last line, and returns the exit code. Only the commands that repeat a failure may follow.
     pub fn finish(self, strict: StrictArgs, voice: &mut Voice) -> Exit {
         let (exit, line) = self.decide(strict.is_strict());

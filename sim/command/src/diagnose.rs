@@ -2,11 +2,11 @@
 
 use core::time::Duration;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use reports::diagnosis::{Shrunk, Why};
 use reports::escape::{printable, terminal};
-use reports::{record, whole};
+use reports::record;
+use reports::whole::{Format, Output};
 use reports_html::trial::REPORT;
 use serde::Serialize;
 use sim_drill::remedies::{self, Remedies};
@@ -18,12 +18,12 @@ use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::wall::Stopwatch;
 use sim_programs::virtual_time::VirtualTime;
 use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::parse::parse;
 
 use super::Host;
 use super::args::diagnose::{FailedArgs, ShrinkArgs, WhyArgs};
 use super::backend::{Backend, Clients};
 use super::exit::Exit;
+use super::folder::{check_export, is_same_file};
 use super::line::TrialLine;
 use super::plan::{PlanError, threads};
 use super::progress::Reporting;
@@ -50,10 +50,8 @@ enum Error {
     Recorded,
     #[error("{0}")]
     NotDeterministic(String),
-    #[error("{0} exists and is not a shrunk file\n  hint: give `--to` a new file")]
+    #[error("{0} is the file to shrink\n  hint: give `--to` a new file")]
     WouldOverwrite(String),
-    #[error("failed to write {0}: {1}")]
-    To(String, io::Error),
     #[error(transparent)]
     Diagnose(#[from] DiagnoseError),
     #[error("failed to {0}")]
@@ -77,18 +75,16 @@ struct Line<'a> {
 
 /// Finds a smaller scenario that fails in the same way.
 pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
-    with_failure(&args.failed, host, |failed, voice| {
-        if let Some(to) = &args.to {
-            check_target(to, &args.failed.file)?;
-        }
+    with_failure(&args.failed, args.to.as_deref(), host, |failed, voice| {
         let stopwatch = Stopwatch::start();
         let backend = failed.backend.stopped_by(interruption());
         let shrinking = backend.shrink(failed.scenario, failed.outcome(), args.time, voice)?;
         let wall = stopwatch.elapsed();
         voice.remark(format!("\n{}", text::shrunk(&shrinking.shrunk)));
         if let Some(to) = &args.to {
-            let written = whole::write(to, shrinking.shrunk.scenario.as_bytes());
-            written.map_err(|cause| Error::To(shown(to), cause))?;
+            voice.flush();
+            let written = Output::new(to, Format::Shrunk).write(shrinking.shrunk.scenario.as_bytes());
+            written.map_err(KeepError::at(to))?;
         }
         let folder = failed.folder()?;
         let kept = files::keep_shrunk(failed.trials, &folder, &shrinking, failed.store.has_plots())?;
@@ -113,7 +109,7 @@ pub fn shrink(args: &ShrinkArgs, host: &Host) -> Exit {
 
 /// Finds what a failure needs, when it became likely, and what cures it.
 pub fn why(args: &WhyArgs, host: &Host) -> Exit {
-    with_failure(&args.failed, host, |failed, voice| {
+    with_failure(&args.failed, None, host, |failed, voice| {
         let stopwatch = Stopwatch::start();
         let shrinking = shrink_first(args, failed, voice)?;
         let (scenario, outcome) = match &shrinking {
@@ -216,11 +212,12 @@ impl Failed<'_> {
 /// Runs the trial, and does `work` if it has a signature. The exit code is that of the trial.
 fn with_failure(
     args: &FailedArgs,
+    to: Option<&Path>,
     host: &Host,
     work: impl FnOnce(&Failed<'_>, &mut Voice) -> Result<(), Error>,
 ) -> Exit {
     let mut voice = Voice::new(args.json, args.quiet);
-    let done = load(args, host).and_then(|(scenario, seed, store)| {
+    let done = load(args, to, host).and_then(|(scenario, seed, store)| {
         voice.remark(format!(
             "trial {}: {}, seed {seed}",
             identity::build(),
@@ -272,7 +269,7 @@ fn with_failure(
         });
         match error {
             Error::Plan(error) => error.exit(),
-            Error::Recorded | Error::WouldOverwrite(_) | Error::To(..) => Exit::Usage,
+            Error::Recorded | Error::WouldOverwrite(_) => Exit::Usage,
             Error::NotDeterministic(_) | Error::Diagnose(DiagnoseError::NotDeterministic) => Exit::NotDeterministic,
             Error::Diagnose(_) | Error::Keep(_) => Exit::Internal,
         }
@@ -280,7 +277,7 @@ fn with_failure(
     voice.end(exit)
 }
 
-fn load(args: &FailedArgs, host: &Host) -> Result<(Scenario, u64, Store), Error> {
+fn load(args: &FailedArgs, to: Option<&Path>, host: &Host) -> Result<(Scenario, u64, Store), Error> {
     let (scenario, seed) = if args.exec {
         let (loaded, seed) = trial_to_exec(&args.file, args.seed, &args.overrides, host)?;
         (loaded.scenario, seed)
@@ -295,31 +292,26 @@ fn load(args: &FailedArgs, host: &Host) -> Result<(Scenario, u64, Store), Error>
         }
     };
     let store = args.out.as_deref().map_or(Store::by_time(wall::now), Store::at);
+    let store = store.with_plots(!args.no_plots);
     if args.out.is_some() {
-        store.prepare().map_err(PlanError::from)?;
+        let prepared = store
+            .prepare()
+            .and_then(|()| store.check(&scenario.name, |kept| kept == seed));
+        prepared.map_err(PlanError::from)?;
     }
-    Ok((scenario, seed, store.with_plots(!args.no_plots)))
+    if let Some(to) = to {
+        if is_same_file(to, &args.file) {
+            return Err(Error::WouldOverwrite(shown(to)));
+        }
+        check_export(to, Format::Shrunk).map_err(PlanError::from)?;
+    }
+    Ok((scenario, seed, store))
 }
 
 /// Whether a folder has the files of this very trial.
 fn is_folder_of(folder: &Path, outcome: &Outcome) -> bool {
     let (kept, record) = (record::load(&folder.join("record.json")), outcome.record.as_ref());
     kept.is_ok_and(|kept| record.is_some_and(|record| (kept.seed, &kept.digest) == (record.seed, &record.digest)))
-}
-
-/// Refuses, before the search, a file that would be lost or cannot be written.
-fn check_target(to: &Path, source: &Path) -> Result<(), Error> {
-    if !to.exists() {
-        let folder = to.parent().unwrap_or(to);
-        return fs::create_dir_all(folder).map_err(|cause| Error::To(shown(to), cause));
-    }
-    let text = fs::read_to_string(to).map_err(|cause| Error::To(shown(to), cause))?;
-    let is_shrunk = parse("", "", &text).is_ok_and(|parsed| parsed.scenario.failure.is_some());
-    let is_source = fs::canonicalize(to).ok() == fs::canonicalize(source).ok();
-    match text.is_empty() || is_shrunk && !is_source {
-        true => Ok(()),
-        false => Err(Error::WouldOverwrite(shown(to))),
-    }
 }
 
 fn shown(path: &Path) -> String {

@@ -1,19 +1,20 @@
 //! `trial drill`, and `trial merge` of its shards.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::{fs, io};
 
 use reports::escape::{terminal, terminal_lines};
 use reports::numbers::counted;
 use reports::whole;
 use sim_drill::results::Results;
+use sim_drill::runbook::CURED_FILE;
 use sim_drill::{Drill, DrillError, Options, Purpose, output, runbook};
 use sim_engine::load::files::Loaded;
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::engine::{Engine, Job};
 use sim_engine::sweep::executor::Trouble;
-use sim_engine::sweep::keep::{Store, copy_trial};
+use sim_engine::sweep::keep::{KeepError, Store, copy_trial};
 use sim_engine::sweep::tally::Tally;
 use sim_scenario::scenario::Scenario;
 
@@ -21,16 +22,14 @@ use crate::args::drill::DrillArgs;
 use crate::args::{MergeArgs, Profile};
 use crate::conclusion::{Conclusion, StrictArgs};
 use crate::exit::Exit;
-use crate::folder::is_drill;
+use crate::folder::{check_files, is_drill, is_same_file};
 use crate::plan::{CI_FOLDER, PlanError, load_simulated, threads, variable_seed};
 use crate::progress::Progress;
 use crate::publish::Publish;
 use crate::shard::Shard;
 use crate::voice::Voice;
 use crate::watchdog::Watchdog;
-use crate::{Host, stale, wall};
-
-const CURED_FILE: &str = "cured.toml";
+use crate::{Host, wall};
 
 pub fn drill(args: &DrillArgs, host: &Host) -> Exit {
     let mut voice = Voice::new(args.json, args.quiet);
@@ -65,9 +64,24 @@ fn run(args: &DrillArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanErr
     host.destinations.claim_chosen()?;
     // The cures of an earlier drill may be the very scenario of this one, which is known only once that is loaded.
     if let Some(cured) = store.used_folder().map(|folder| folder.join(CURED_FILE))
-        && !sources.paths().any(|path| stale::is_same_file(Path::new(path), &cured))
+        && !sources.paths().any(|path| is_same_file(Path::new(path), &cured))
     {
-        stale::remove(&cured)?;
+        // It has been copied to the earlier runbook.
+        if runbook::is_generated(&cured) {
+            (fs::remove_file(&cured).and_then(|()| whole::Output::at(&cured).remove()))
+                .map_err(KeepError::at(&cured))?;
+        }
+        check_files((!args.no_cures).then_some(cured))?;
+    }
+    // The failures that name the trials are planned later.
+    let earlier = store
+        .used_folder()
+        .into_iter()
+        .flat_map(fs::read_dir)
+        .flatten()
+        .flatten();
+    for name in earlier.map(|entry| entry.file_name().to_string_lossy().into_owned()) {
+        store.check(&name, |seed| seed == options.seed)?;
     }
 
     let mut trials = Trials {
@@ -229,8 +243,8 @@ fn merged(args: &MergeArgs) -> Result<Results, PlanError> {
 
 /// Draws the page of a stored drill again.
 pub fn redraw(folder: &Path, voice: &mut Voice) -> Result<Conclusion, Exit> {
-    let results = Results::load(folder).map_err(|error| report(&refusal(error), voice))?;
-    output::save(&results, folder).map_err(|error| report(&refusal(error), voice))?;
+    let results = Results::load(folder).map_err(|error| refusal(error).report(voice))?;
+    output::save(&results, folder).map_err(|error| PlanError::from(KeepError::at(folder)(error)).report(voice))?;
     Ok(Conclusion::of_drill(&results).of_part(results.shard.is_some_and(|(_, shards)| shards > 1)))
 }
 
@@ -269,12 +283,7 @@ pub fn refusal(error: impl ToString) -> PlanError {
     PlanError::Host(io::Error::other(terminal_lines(&error.to_string())))
 }
 
-fn report(error: &PlanError, voice: &mut Voice) -> Exit {
-    voice.report(error.render(voice.terminal));
-    error.exit()
-}
-
 pub fn end(result: Result<Exit, PlanError>, mut voice: Voice) -> Exit {
-    let exit = result.unwrap_or_else(|error| report(&error, &mut voice));
+    let exit = result.unwrap_or_else(|error| error.report(&mut voice));
     voice.end(exit)
 }

@@ -1,5 +1,6 @@
 //! What the exit code says.
 
+use std::io;
 use std::process::ExitCode;
 
 use sim_history::verdict::Word;
@@ -37,7 +38,7 @@ Exit codes:
    3  not deterministic: one seed gave two different runs
    4  no scenario or seed was selected
   64  usage or scenario error
-  70  internal error";
+  70  internal error, or a failed write";
 
     /// The exit code of a verdict.
     pub(crate) fn of(word: Word) -> Exit {
@@ -46,6 +47,15 @@ Exit codes:
             Word::Missed | Word::Violation => Exit::Violation,
             Word::Inconclusive => Exit::Inconclusive,
             Word::Error => Exit::Internal,
+        }
+    }
+
+    /// The exit code of a file that was not written: the command line named the wrong place, or the write failed.
+    pub(crate) fn of_write(error: &io::Error) -> Exit {
+        use io::ErrorKind::{AlreadyExists, IsADirectory, NotADirectory, ResourceBusy};
+        match error.kind() {
+            AlreadyExists | IsADirectory | NotADirectory | ResourceBusy => Exit::Usage,
+            _ => Exit::Internal,
         }
     }
 

@@ -1,18 +1,21 @@
 //! What an output folder holds: the results of one finished command, of an unfinished one, or of several.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use reports::escape::terminal;
 use reports::run::{self, RunSummary};
-use reports::whole;
+use reports::whole::{self, Format, Output};
+use sim_drill::results::Results;
 use sim_drill::stored;
-use sim_engine::sweep::keep::KeepError;
+use sim_engine::sweep::keep::{KeepError, LATEST};
 
+use crate::conclusion::Conclusion;
 use crate::search::corpus;
 
 /// Lies beside the summary of a command that ended before all its trials had run.
 pub const UNFINISHED: &str = "unfinished.txt";
-/// The subfolder for a baseline whose own folder has taken the run that is compared with it.
+/// Holds a baseline whose place the command that is compared with it has taken: in its folder, or beside `latest`.
 pub const REPLACED_BASELINE: &str = ".baseline";
 
 /// Why a folder gives no verdict.
@@ -53,25 +56,47 @@ pub fn is_finished(folder: &Path) -> bool {
     (is_run(folder) || is_drill(folder)) && !is_marked_unfinished(folder)
 }
 
-fn is_worse_than_its_baseline(summary: &RunSummary) -> bool {
-    let mut verdicts = summary
-        .scenarios
-        .iter()
-        .filter_map(|scenario| scenario.row.baseline.as_ref());
-    verdicts.any(|verdict| verdict.is_worse())
+/// Whether a folder has a finished pass in which everything was checked. No other result replaces a baseline, or a retry
+/// would be compared with the regression, and pass.
+fn has_passed(folder: &Path) -> bool {
+    let conclusion = match is_drill(folder) {
+        true => Results::load(folder).ok().map(|results| Conclusion::of_drill(&results)),
+        false => RunSummary::load(folder)
+            .ok()
+            .map(|summary| Conclusion::of_run(&summary)),
+    };
+    is_finished(folder) && conclusion.is_some_and(Conclusion::is_pass)
 }
 
-/// Whether a folder's earlier baseline still stands. A run that was worse must not replace it, or a retry would pass.
-pub fn keeps_replaced_baseline(folder: &Path) -> bool {
-    is_finished(&folder.join(REPLACED_BASELINE))
-        && (!is_finished(folder) || RunSummary::load(folder).is_ok_and(|summary| is_worse_than_its_baseline(&summary)))
+/// The earlier baseline that still stands for a folder, if there is one.
+pub fn standing_baseline(folder: &Path) -> Option<PathBuf> {
+    let of_link = folder
+        .ends_with(LATEST)
+        .then(|| folder.with_file_name(REPLACED_BASELINE));
+    let mut places = of_link.into_iter().chain([folder.join(REPLACED_BASELINE)]);
+    places.find(|place| is_finished(place)).filter(|_| !has_passed(folder))
+}
+
+/// Refuses before the trials run if one of these files, whose names Trial chose, could not be replaced.
+pub fn check_files(files: impl IntoIterator<Item = PathBuf>) -> Result<(), KeepError> {
+    (files.into_iter()).try_for_each(|file| Output::at(&file).check().map_err(KeepError::at(&file)))
+}
+
+/// The same for the file that a flag names, and for its folder.
+pub fn check_export(file: &Path, format: Format) -> Result<(), KeepError> {
+    let output = Output::new(file, format);
+    (output.check().and_then(|()| output.probe())).map_err(KeepError::at(file))
+}
+
+pub fn is_same_file(one: &Path, other: &Path) -> bool {
+    fs::canonicalize(one).is_ok_and(|one| fs::canonicalize(other).is_ok_and(|other| one == other))
 }
 
 /// Must come before the summary is written, so that no moment shows the folder as finished.
 pub fn mark_unfinished(folder: &Path) -> Result<(), KeepError> {
     let path = folder.join(UNFINISHED);
     let text = "The command ended before all trials had run. Its summary counts only those that did.\n";
-    whole::write(&path, text.as_bytes()).map_err(|cause| KeepError::Io { path, cause })
+    whole::write(&path, text.as_bytes()).map_err(KeepError::at(&path))
 }
 
 /// Refuses a folder whose results are not those of one finished command. One without any is left to its reader.
@@ -114,12 +139,7 @@ pub fn of_baseline(path: &Path) -> PathBuf {
     }
 }
 
-/// Where `--baseline` is read from: a baseline stands until a run into its own folder has finished, and is no worse.
+/// Where `--baseline` is read from: a baseline stands until a command that took its place has passed.
 pub fn stored_baseline(path: PathBuf) -> PathBuf {
-    let folder = of_baseline(&path);
-    if keeps_replaced_baseline(&folder) {
-        folder.join(REPLACED_BASELINE)
-    } else {
-        path
-    }
+    standing_baseline(&of_baseline(&path)).unwrap_or(path)
 }

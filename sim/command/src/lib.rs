@@ -103,11 +103,11 @@ pub fn main_with(runner: Runner) -> ExitCode {
     // Parsing loads the baseline, which may be among the results that are cleared next.
     let parsed = CommandLine::parse_with_command(&arguments);
     let destinations = Destinations::of(&arguments);
-    if let Err(error) = destinations.clear() {
-        let mut voice = voice::Voice::new(false, false);
-        let error = plan::PlanError::from(error);
-        voice.report(error.render(voice.terminal));
-        return voice.end(error.exit()).into();
+    let mut voice = voice::Voice::new(false, false);
+    let cleared = destinations.clear(&mut voice);
+    if let Err(error) = cleared.and_then(|()| parsed.as_ref().map_or(Ok(()), |_| destinations.check())) {
+        let exit = plan::PlanError::from(error).report(&mut voice);
+        return voice.end(exit).into();
     }
     let (line, command) = match parsed {
         Ok(parsed) => parsed,

@@ -34,9 +34,8 @@ pub fn merge(args: &MergeArgs, host: &Host) -> Exit {
         return voice.end(Exit::Usage);
     }
     if let Err(error) = host.destinations.claim_chosen() {
-        let error = PlanError::from(error);
-        voice.report(error.render(voice.terminal));
-        return voice.end(error.exit());
+        let exit = PlanError::from(error).report(&mut voice);
+        return voice.end(exit);
     }
     if args.folders.iter().any(|folder| folder::is_drill(folder)) {
         return drill::merge(args, host, voice);

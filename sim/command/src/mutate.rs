@@ -3,12 +3,12 @@
 use core::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use reports::escape::terminal;
+use reports::escape::{terminal, terminal_lines};
 use reports::requirements::Listing;
-use sim_drill::mutate::{self, Finding, Options, Report};
+use sim_drill::mutate::{self, Finding, MutateError, Options, Report};
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::engine::{Engine, Job};
-use sim_engine::sweep::keep::Store;
+use sim_engine::sweep::keep::{KeepError, Store};
 use sim_engine::sweep::tally::Tally;
 use sim_engine::sweep::wall::Stopwatch;
 use sim_scenario::scenario::Scenario;
@@ -82,15 +82,18 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
     };
     let report = watchdog.patrolled(&progress, || mutate::mutate(&suite, &options, &mut trials));
     progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
-    let mut report = report.map_err(refusal)?;
+    let mut report = report.map_err(|error| match error {
+        MutateError::Write(path, cause) => KeepError::Io { path, cause }.into(),
+        error => refusal(error),
+    })?;
     report.not_run = plan::not_run(&skipped, NEEDS_EXEC);
 
     let mut conclusion = conclude(&report, voice);
     let publish = Publish::new(&args.publish, None, None, host);
     let written = publish.write_for_ci(|| report.junit(), &report.markdown(), &report.annotations(), voice);
-    let errors = troubles.iter().map(ToString::to_string);
+    let errors = troubles.iter().map(ToString::to_string).chain(report.errors.clone());
     for error in errors.chain(written.err().map(|error| error.to_string())) {
-        voice.report(terminal(&format!("error: {error}")));
+        voice.report(terminal_lines(&format!("error: {error}")));
         conclusion.worsen(Exit::Internal);
     }
     Ok(conclusion.finish(args.strict, voice))

@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use reports::plot::PlotError;
 use reports::requirements::{Kind, Requirement, Requirements};
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::sweep::failures::counted;
@@ -21,6 +22,7 @@ use super::filter::{Filter, nothing_selected_hint, selects};
 use super::grid::{self, Cells, GridError};
 use super::overrides::{OverrideError, Overrides};
 use super::shard::Shard;
+use super::voice::Voice;
 
 /// The trials of one `trial run`, `exec` or `serve`.
 #[derive(Clone, Debug)]
@@ -197,9 +199,18 @@ impl PlanError {
             | PlanError::RecordedInRealTime
             | PlanError::Host(_)
             | PlanError::Recording(_)
-            | PlanError::Export(_)
-            | PlanError::Place(_) => Exit::Usage,
+            | PlanError::Export(_) => Exit::Usage,
+            PlanError::Place(KeepError::Io { cause, .. } | KeepError::Plots(PlotError::Io { source: cause, .. })) => {
+                Exit::of_write(cause)
+            }
+            PlanError::Place(_) => Exit::Internal,
         }
+    }
+
+    /// Prints it, and returns the exit code.
+    pub(crate) fn report(&self, voice: &mut Voice) -> Exit {
+        voice.report(self.render(voice.terminal));
+        self.exit()
     }
 
     /// The error for a person.
@@ -209,7 +220,7 @@ impl PlanError {
             PlanError::Scenario(error) => return error.render(fancy),
             PlanError::Override(error) => error.hint(),
             PlanError::Grid(error) => error.hint().to_owned(),
-            PlanError::Export(error) => error.hint().to_owned(),
+            PlanError::Export(_) => "shorten the trial, as with `--set duration=5m`, or lower its rates".to_owned(),
             PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),
@@ -226,7 +237,11 @@ impl PlanError {
             PlanError::Place(KeepError::Io { cause, .. }) if cause.kind() == std::io::ErrorKind::ResourceBusy => {
                 "wait until it has ended, or give this one its own `--out DIR`".to_owned()
             }
-            PlanError::Place(_) => "choose another place with `--out DIR`".to_owned(),
+            // A refusal, unlike an error of the system, names the way out.
+            PlanError::Place(KeepError::Io { cause, .. }) if cause.get_ref().is_none() => {
+                "make room, or choose another place with `--out DIR` or the flag that names the file".to_owned()
+            }
+            PlanError::Place(_) => return format!("error: {self}\n"),
         };
         format!("error: {self}\n  hint: {hint}\n")
     }

@@ -1,12 +1,11 @@
 //! Results of a run for CI systems: summaries, JUnit XML, annotations.
 
-use std::fs::OpenOptions;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use reports::escape::terminal;
 use reports::run::RunSummary;
-use reports::whole;
+use reports::whole::{Format, Output};
 use reports_html::index;
 use sim_drill::output;
 use sim_drill::results::Results;
@@ -98,17 +97,16 @@ impl Publish {
         annotations: &str,
         voice: &mut Voice,
     ) -> Result<(), PublishError> {
+        // A file may be standard output.
+        voice.flush();
         if let Some(path) = &self.junit {
-            self.at(path, with_folder(path, |path| whole::write(path, junit()?.as_bytes())))?;
+            let written = junit().and_then(|xml| Output::new(path, Format::Junit).write(xml.as_bytes()));
+            self.at(path, written)?;
         }
         if let Some(path) = &self.markdown {
             // The page of a job is one file for all of its steps.
-            let append = |path: &Path| {
-                stale::unmark_pending(path)?;
-                let mut page = OpenOptions::new().create(true).append(true).open(path)?;
-                page.write_all(markdown.as_bytes())
-            };
-            self.at(path, with_folder(path, append))?;
+            let appended = Output::at(path).append(markdown.as_bytes());
+            self.at(path, appended.and_then(|()| stale::unmark_pending(path)))?;
         }
         if self.annotations && !annotations.is_empty() {
             voice.workflow_commands(annotations);
@@ -122,12 +120,4 @@ impl Publish {
             cause,
         })
     }
-}
-
-/// Writes a file whose folder is made if it is not there.
-fn with_folder(path: &Path, write: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
-    if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-        std::fs::create_dir_all(folder)?;
-    }
-    write(path)
 }

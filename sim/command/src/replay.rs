@@ -64,7 +64,9 @@ fn open_and_run(args: &ReplayArgs, host: &Host, voice: &mut Voice) -> Result<Exi
         None => trial_to_simulate(&args.file, args.seed, &args.overrides, host)?,
     };
     if let Some(out) = &args.out {
-        Store::at(out).prepare()?;
+        let store = Store::at(out).with_plots(!args.no_plots);
+        store.prepare()?;
+        store.check(&loaded.scenario.name, |kept| kept == seed)?;
     }
     if let Some(file) = &args.records {
         export::check(&loaded.scenario.case(seed), file)?;

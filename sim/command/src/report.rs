@@ -7,19 +7,21 @@ use reports::diagnosis::SHRUNK_FOLDER;
 use reports::escape::{relative_path, terminal};
 use reports::numbers::counted;
 use reports::openmetrics::Exposition;
+use reports::plot;
 use reports::record::RunRecord;
 use reports::requirements::Listing;
 use reports::run::{self, FailureSummary, RunSummary, ScenarioSummary};
 use reports::summary::SummaryRow;
-use reports::{plot, whole};
+use reports::whole::{Format, Output};
 use reports_html::trial::{self, SERIES, TRACE, Trial};
 use reports_html::{Error, index};
-use sim_engine::sweep::keep::{meaning, report_line};
+use sim_engine::sweep::keep::{KeepError, meaning, report_line};
 
 use super::args::ReportArgs;
 use super::bands::Bands;
 use super::conclusion::{Conclusion, say_not_checked};
 use super::exit::Exit;
+use super::plan::PlanError;
 use super::voice::Voice;
 use super::{drill, folder};
 
@@ -48,6 +50,15 @@ fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
             terminal(&folder.to_string_lossy())
         ));
         return Ok(exit);
+    }
+    if args.baseline.is_given() && folder::is_drill(folder) && !has_summary {
+        voice.report(
+            "error: `report` compares only runs\n  hint: compare drills with `trial drill FILE --baseline DIR`",
+        );
+        return Ok(Exit::Usage);
+    }
+    if let Some(Err(error)) = (args.openmetrics.as_ref()).map(|file| folder::check_export(file, Format::Metrics)) {
+        return Ok(PlanError::from(error).report(voice));
     }
     let refusal = folder::check(folder).err();
     if let Some(error) = &refusal
@@ -197,11 +208,7 @@ fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, voice: &mut Voice) ->
         voice.say(comparison.text());
         exit = comparison.exit();
         if let Err(error) = summary.save(&args.folder) {
-            voice.report(terminal(&format!(
-                "error: failed to write to {}: {error}",
-                args.folder.display()
-            )));
-            exit = exit.or_worse(Exit::Internal);
+            exit = exit.or_worse(PlanError::from(KeepError::at(&args.folder)(error)).report(voice));
         }
     }
     let drawn = Bands::load(&[&args.folder]).and_then(|bands| {
@@ -220,8 +227,7 @@ fn draw_skipped_plots(record: &RunRecord, folder: &Path, voice: &mut Voice) -> E
     let is_skipped = |name: &&str| !folder.join(format!("{name}.svg")).is_file();
     let skipped = Vec::from_iter(reports::record::PLOTS.iter().copied().filter(is_skipped));
     if let Err(error) = plot::write_chosen(record, folder, &skipped) {
-        voice.report(format!("error: failed to {error}"));
-        return Exit::Internal;
+        return PlanError::from(KeepError::from(error)).report(voice);
     }
     Exit::AsExpected
 }
@@ -234,11 +240,9 @@ fn export_metrics(metrics: &Exposition, file: &Path, voice: &mut Voice) -> Exit 
         ));
         return Exit::NothingSelected;
     }
-    if let Err(error) = whole::write(file, metrics.to_string().as_bytes()) {
-        voice.report(format!(
-            "error: failed to write {name}: {error}\n  hint: name a file in a folder that exists"
-        ));
-        return Exit::Internal;
+    voice.flush();
+    if let Err(error) = Output::new(file, Format::Metrics).write(metrics.to_string().as_bytes()) {
+        return PlanError::from(KeepError::at(file)(error)).report(voice);
     }
     voice.remark(format!(
         "wrote the metrics of {} to {name}",
@@ -250,7 +254,7 @@ fn export_metrics(metrics: &Exposition, file: &Path, voice: &mut Voice) -> Exit 
 fn fail(error: &Error, voice: &mut Voice) -> Exit {
     voice.report(format!("error: failed to {error}"));
     match error {
-        Error::Write { .. } => Exit::Internal,
+        Error::Write { cause, .. } => Exit::of_write(cause),
         Error::Record(_) | Error::Read { .. } | Error::Format { .. } | Error::Newer { .. } => Exit::Usage,
     }
 }

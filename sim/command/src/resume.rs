@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 use sim_engine::sweep::tally::Tally;
 use sim_engine::sweep::wall::Stopwatch;
 
+pub const FILE: &str = "sweep.jsonl";
+
 /// How long, and for how many trials, finished seeds may wait until they are written.
 const FLUSH_EVERY: Duration = Duration::from_secs(1);
 const FLUSH_TRIALS: u64 = 256;
@@ -69,7 +71,7 @@ impl SweepFile {
             .take_while(|above| !above.as_os_str().is_empty() && !above.exists());
         let mut made: Vec<PathBuf> = above.map(Path::to_owned).collect();
         fs::create_dir_all(folder)?;
-        let path = folder.join("sweep.jsonl");
+        let path = folder.join(FILE);
         if path.exists() {
             // The sweep that was interrupted made its folder.
             made.push(folder.to_owned());

@@ -70,23 +70,28 @@ pub fn open(plan: &RunPlan, is_resumable: bool, host: &Host) -> Result<(Store, O
         (Some(out), _) => (Store::at(out), is_resumable.then(|| out.clone())),
         (None, true) => {
             let folder = Store::sweep_folder(&identity::hash(keys(plan).iter().map(String::as_str)));
-            let store = Store::of_sweep(folder.clone());
+            let store = Store::of_sweep(folder.clone()).with_plots(plan.plots);
             store.mark();
-            match host.destinations.claim(&folder) {
-                // Nobody chose this folder, so a second sweep of the same scenarios gets another.
-                Err(KeepError::Io { cause, .. }) if cause.kind() == io::ErrorKind::ResourceBusy => {
+            let cleared = (host.destinations.claim(&folder)).and_then(|()| host.destinations.clear_folder(&folder));
+            match cleared
+                .and_then(|()| host.destinations.check_folder(&folder))
+                .and_then(|()| check(plan, &store))
+            {
+                // Nobody chose this folder, so the sweep gets another if this one is in use or has an edited file.
+                Err(KeepError::Io { cause, .. }) if Exit::of_write(&cause) == Exit::Usage => {
                     (Store::by_time(wall::now), None)
                 }
-                claimed => {
-                    claimed.and_then(|()| host.destinations.clear_folder(&folder))?;
-                    (store, Some(folder))
-                }
+                checked => checked.map(|()| (store, Some(folder)))?,
             }
         }
         (None, false) => (Store::by_time(wall::now), None),
     };
+    let store = store.indexed().with_plots(plan.plots);
     store.prepare()?;
     host.destinations.claim_chosen()?;
+    if plan.out.is_some() {
+        check(plan, &store)?;
+    }
     let sweep_file = progress_folder.map(|path| SweepFile::open(&path).map_err(|cause| KeepError::Io { path, cause }));
     let sweep_file = sweep_file.transpose()?;
     if let Some(out) = &plan.out {
@@ -99,7 +104,18 @@ pub fn open(plan: &RunPlan, is_resumable: bool, host: &Host) -> Result<(Store, O
             stale::remove_passed_trials(&trials, &left)?;
         }
     }
-    Ok((store.indexed().with_plots(plan.plots), sweep_file))
+    Ok((store, sweep_file))
+}
+
+/// Refuses a run that could replace a file of the user's in the folder of one of its scenarios.
+fn check(plan: &RunPlan, store: &Store) -> Result<(), KeepError> {
+    for (loaded, seeds) in &plan.scenarios {
+        store.check(&loaded.scenario.name, |seed| seeds.contains(&seed))?;
+        if let Some(out) = plan.out.as_ref().filter(|_| plan.plots) {
+            reports::plot::check("seeds", &out.join(relative_path(&loaded.scenario.name)))?;
+        }
+    }
+    Ok(())
 }
 
 fn keys(plan: &RunPlan) -> Vec<String> {

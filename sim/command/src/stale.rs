@@ -2,19 +2,21 @@
 //! leaves none that could pass for its own.
 //!
 //! The summary is written last, so a folder without one is unfinished. What a sweep or a hunt resumes from stays, and so
-//! do the trials that failed. A file is removed only if its content, or that of the summary beside it, shows that Trial
-//! wrote it.
+//! do the trials that failed. A file is removed only if Trial wrote it and nobody has edited it. If any other is in the
+//! way of the results, the command is refused.
 
 use core::ops::Range;
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use clap::error::ErrorKind;
 use clap::{Arg, CommandFactory as _, value_parser};
+use reports::escape::terminal;
+use reports::whole::{self, Author, Format, Output};
 use reports::{record, run};
 use reports_html::index;
 use reports_html::trial::REPORT;
@@ -22,10 +24,12 @@ use sim_drill::{runbook, stored};
 use sim_engine::sweep::keep::{KeepError, LATEST};
 
 use crate::args::CommandLine;
-use crate::bands;
-use crate::folder::{self, REPLACED_BASELINE, UNFINISHED};
+use crate::folder::{self, REPLACED_BASELINE, UNFINISHED, check_export, check_files, is_same_file};
 use crate::plan::CI_FOLDER;
 use crate::recording::RECORD;
+use crate::search::corpus;
+use crate::voice::Voice;
+use crate::{bands, resume};
 
 /// The JUnit file of `--profile ci`.
 pub const JUNIT: &str = "junit.xml";
@@ -33,12 +37,17 @@ pub const JUNIT: &str = "junit.xml";
 /// The verbs that end with a verdict on a whole folder. The others only add trials to one.
 const VERBS: [&str; 8] = ["run", "exec", "serve", "hunt", "drill", "mutate", "confirm", "merge"];
 
+/// What a baseline consists of. The summaries are last, since they make a folder a finished one.
+const DATA: [&str; 3] = [bands::FILE, run::FILE, stored::FILE];
+
 /// Ends a Markdown page while its command runs. The page is shared with other commands, so it cannot be removed.
 const PENDING: &str = "\n## trial: not finished\n\nA command started, and wrote no results. Those above are older.\n\n";
 
 /// Where a command is told to write its results, and which stored ones it reads.
 #[derive(Default)]
 pub struct Destinations {
+    verb: String,
+    is_ci: bool,
     folder: Option<PathBuf>,
     junit: Option<PathBuf>,
     markdown: Option<PathBuf>,
@@ -52,6 +61,7 @@ pub struct Destinations {
 }
 
 /// Replaces `trial-runs/latest` in the paths of a command line with its target, since the command may remove that link.
+/// A baseline is read before that, and is looked up by the link's name.
 pub fn resolve_latest(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if !arguments
         .get(1)
@@ -59,7 +69,9 @@ pub fn resolve_latest(mut arguments: Vec<OsString>) -> Vec<OsString> {
     {
         return arguments;
     }
-    for argument in arguments.iter_mut().take_while(|argument| *argument != "--") {
+    let baseline = baseline_argument(&arguments).map(|(index, _)| index);
+    let own = arguments.iter_mut().take_while(|argument| *argument != "--");
+    for (_, argument) in own.enumerate().filter(|(index, _)| Some(*index) != baseline) {
         let Some((before, after)) = argument.to_str().and_then(|text| text.split_once(LATEST)) else {
             continue;
         };
@@ -77,6 +89,17 @@ pub fn resolve_latest(mut arguments: Vec<OsString>) -> Vec<OsString> {
         }
     }
     arguments
+}
+
+/// The index and the value of `--baseline`, even in a command line that cannot be parsed.
+fn baseline_argument(arguments: &[OsString]) -> Option<(usize, PathBuf)> {
+    let own = arguments.iter().take_while(|argument| *argument != "--");
+    own.enumerate().find_map(
+        |(index, argument)| match argument.to_str()?.strip_prefix("--baseline")? {
+            "" => Some((index + 1, arguments.get(index + 1)?.into())),
+            rest => Some((index, rest.strip_prefix('=')?.into())),
+        },
+    )
 }
 
 impl Destinations {
@@ -109,6 +132,7 @@ impl Destinations {
                 .is_some_and(|verb| VERBS.iter().any(|known| verb == known));
             return Destinations {
                 takes_latest: has_verb && matches.is_err_and(|error| error.use_stderr()),
+                baseline: baseline_argument(arguments).map(|(_, path)| path),
                 ..Destinations::default()
             };
         };
@@ -122,6 +146,8 @@ impl Destinations {
         let ci_folder = values("profile").next().map(|_| PathBuf::from(CI_FOLDER));
         let folder = values("out").next().or(ci_folder);
         Destinations {
+            verb: verb.to_owned(),
+            is_ci: values("profile").next().is_some(),
             takes_latest: values("out").next().is_none() && verb != "merge",
             folder,
             junit: values("junit").next(),
@@ -133,27 +159,99 @@ impl Destinations {
     }
 
     /// Removes the earlier results from all of them.
-    pub fn clear(&self) -> Result<(), KeepError> {
-        if self.takes_latest && fs::symlink_metadata(LATEST).is_ok_and(|link| !link.is_dir()) {
-            remove(Path::new(LATEST))?;
+    pub fn clear(&self, voice: &mut Voice) -> Result<(), KeepError> {
+        if self.takes_latest {
+            self.clear_latest()?;
         }
         if let Some(junit) = &self.junit {
-            remove_junit(junit)?;
+            Output::new(junit, Format::Junit)
+                .remove()
+                .map_err(KeepError::at(junit))?;
         }
         if let Some(folder) = &self.folder {
             self.clear_folder(folder)?;
+            if self.has_earlier_results(folder)
+                && let Some(kept) = runbook::set_aside(folder).map_err(KeepError::at(folder))?
+            {
+                voice.report(terminal(&format!("the earlier runbook is now in {}", kept.display())));
+            }
         }
-        if let Some(page) = &self.markdown {
-            mark_pending(page).map_err(at(page))?;
+        if let Some(page) = self.markdown.as_ref().filter(|page| is_page(page)) {
+            mark_pending(page).map_err(KeepError::at(page))?;
         }
         Ok(())
+    }
+
+    /// Removes the link. If it is the baseline, a copy of its results stands for it.
+    fn clear_latest(&self) -> Result<(), KeepError> {
+        let (link, replaced) = (Path::new(LATEST), Path::new(LATEST).with_file_name(REPLACED_BASELINE));
+        let baseline = self.baseline.as_deref().map(folder::of_baseline);
+        let baseline = baseline.filter(|folder| {
+            folder.ends_with(LATEST) && is_same_file(&folder.with_file_name(""), &link.with_file_name(""))
+        });
+        let source = baseline.map(|folder| folder::standing_baseline(&folder).unwrap_or(folder));
+        if !source.as_ref().is_some_and(|source| is_same_file(source, &replaced)) {
+            remove_baseline(&replaced)?;
+            for (source, name) in source
+                .iter()
+                .filter(|source| folder::is_finished(source))
+                .flat_map(|source| DATA.map(|name| (source, name)))
+            {
+                if let Ok(bytes) = fs::read(source.join(name)) {
+                    whole::write(&replaced.join(name), &bytes).map_err(KeepError::at(&replaced))?;
+                }
+            }
+        }
+        match fs::remove_file(link) {
+            Err(error) if link.is_symlink() => Err(KeepError::at(link)(error)),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Refuses the command if one of its results would replace a file of the user's, or could not be written.
+    pub fn check(&self) -> Result<(), KeepError> {
+        let in_folder = self
+            .folder
+            .as_ref()
+            .filter(|_| self.is_ci)
+            .map(|folder| folder.join(JUNIT));
+        if let Some(junit) = self.junit.clone().or(in_folder) {
+            check_export(&junit, Format::Junit)?;
+        }
+        match &self.markdown {
+            Some(page) if !is_page(page) => {
+                let why = "it is not a Markdown page; give `--markdown` a new file, or one that ends in `.md`";
+                return Err(KeepError::at(page)(io::Error::new(io::ErrorKind::AlreadyExists, why)));
+            }
+            Some(page) if !page.exists() => check_export(page, Format::Named)?,
+            Some(_) | None => {}
+        }
+        self.folder
+            .as_deref()
+            .map_or(Ok(()), |folder| self.check_folder(folder))
+    }
+
+    /// The same for the files at the top of its folder.
+    pub fn check_folder(&self, folder: &Path) -> Result<(), KeepError> {
+        let mut names = Vec::from([index::FILE, UNFINISHED].map(PathBuf::from));
+        if self.verb == "drill" || self.shards.iter().any(|shard| folder::is_drill(shard)) {
+            names.extend([stored::FILE, "drill.md"].map(PathBuf::from));
+            // A shard's own runbook is still there, and will be kept.
+            let runbook = runbook::marked_files().into_iter();
+            names.extend(runbook.filter(|name| !runbook::is_generated(&folder.join(name))));
+        } else {
+            let progress = if self.verb == "run" { resume::FILE } else { corpus::FILE };
+            names.extend([run::FILE, "summary.md", bands::FILE, progress].map(PathBuf::from));
+            names.extend(self.baseline.as_ref().map(|_| "baseline.md".into()));
+        }
+        check_files(names.iter().map(|name| folder.join(name)))
     }
 
     /// Makes a folder, and keeps other commands out of it until this one ends.
     pub fn claim(&self, folder: &Path) -> Result<(), KeepError> {
         let path = fs::create_dir_all(folder)
             .and_then(|()| fs::canonicalize(folder))
-            .map_err(at(folder))?;
+            .map_err(KeepError::at(folder))?;
         let mut locks = self.locks.lock().expect("no thread panics while it holds the locks");
         // Not every system can lock a folder.
         let Some(lock) = File::open(&path).ok().filter(|_| !locks.contains_key(&path)) else {
@@ -161,7 +259,7 @@ impl Destinations {
         };
         if let Err(TryLockError::WouldBlock) = lock.try_lock() {
             let why = "another trial command is using this folder";
-            return Err(at(folder)(io::Error::new(io::ErrorKind::ResourceBusy, why)));
+            return Err(KeepError::at(folder)(io::Error::new(io::ErrorKind::ResourceBusy, why)));
         }
         locks.insert(path, lock);
         Ok(())
@@ -177,49 +275,39 @@ impl Destinations {
         if folder.is_dir() {
             self.claim(folder)?;
         }
-        // A shard's folder can take the merged run, which needs the shard's results first.
-        if !folder.is_dir() || self.shards.iter().any(|shard| is_same_file(shard, folder)) {
+        if !self.has_earlier_results(folder) {
             return Ok(());
         }
-        remove_junit(&folder.join(JUNIT))?;
-        let has_run = is_summary(&folder.join(run::FILE));
-        let has_drill = is_summary(&folder.join(stored::FILE));
-        let mut pages = Vec::new();
-        let mut data = Vec::new();
-        if has_run {
-            pages.extend([index::FILE, "summary.md", "baseline.md"]);
-            data.extend([bands::FILE, run::FILE]);
-        }
-        if has_drill {
-            pages.extend([index::FILE, "drill.md"]);
-            data.push(stored::FILE);
-            runbook::remove(folder).map_err(at(folder))?;
-        }
-        for page in pages {
+        let junit = folder.join(JUNIT);
+        Output::new(&junit, Format::Junit)
+            .remove()
+            .map_err(KeepError::at(&junit))?;
+        for page in [index::FILE, "summary.md", "baseline.md", "drill.md"] {
             remove(&folder.join(page))?;
         }
 
         let replaced = folder.join(REPLACED_BASELINE);
         let becomes_replaced =
-            self.is_baseline(folder) && folder::is_finished(folder) && !folder::keeps_replaced_baseline(folder);
+            self.is_baseline(folder) && folder::is_finished(folder) && folder::standing_baseline(folder).is_none();
         let is_replaced_needed = self.is_baseline(&replaced) || self.is_baseline(folder) && !becomes_replaced;
-        if !is_replaced_needed && replaced.is_dir() {
-            for file in [bands::FILE, run::FILE, stored::FILE] {
-                remove(&replaced.join(file))?;
-            }
-            // It stays if the user has put files into it.
-            let _ = fs::remove_dir(&replaced);
+        if !is_replaced_needed {
+            remove_baseline(&replaced)?;
         }
-        for name in data {
+        for name in DATA {
             let file = folder.join(name);
-            if becomes_replaced && file.exists() {
-                fs::create_dir_all(&replaced).map_err(at(&replaced))?;
-                fs::rename(&file, replaced.join(name)).map_err(at(&replaced))?;
-            } else {
-                remove(&file)?;
-            }
+            let output = Output::at(&file);
+            let cleared = match becomes_replaced && output.author() == Author::Trial {
+                true => output.move_to(&replaced.join(name)),
+                false => output.remove(),
+            };
+            cleared.map_err(KeepError::at(&file))?;
         }
         remove(&folder.join(UNFINISHED))
+    }
+
+    /// A shard's folder can take the merged run, which needs the shard's results first.
+    fn has_earlier_results(&self, folder: &Path) -> bool {
+        folder.is_dir() && !self.shards.iter().any(|shard| is_same_file(shard, folder))
     }
 
     fn is_baseline(&self, folder: &Path) -> bool {
@@ -244,11 +332,31 @@ pub fn remove_passed_trials(trials: &Path, seeds: &[Range<u64>]) -> Result<(), K
     Ok(())
 }
 
+/// Refuses a baseline that was edited, which would otherwise stand for ever.
+fn remove_baseline(replaced: &Path) -> Result<(), KeepError> {
+    check_files(DATA.map(|name| replaced.join(name)))?;
+    DATA.iter().rev().try_for_each(|name| remove(&replaced.join(name)))?;
+    // It stays if the user has put files into it.
+    let _ = fs::remove_dir(replaced);
+    Ok(())
+}
+
+/// Whether `--markdown` may add to a file. A shell's pattern can hand it a scenario.
+fn is_page(file: &Path) -> bool {
+    let is_text = |ending: &OsStr| {
+        ["md", "markdown", "txt"]
+            .iter()
+            .any(|known| ending.eq_ignore_ascii_case(known))
+    };
+    let is_summary = |text: String| text.is_empty() || text.contains("## trial");
+    !file.is_dir()
+        && (!file.is_file() || file.extension().is_none_or(is_text) || fs::read_to_string(file).is_ok_and(is_summary))
+}
+
 /// An empty page has no earlier results to disown, and a pipe or a terminal cannot take the notice back.
 fn mark_pending(page: &Path) -> io::Result<()> {
     if fs::symlink_metadata(page).is_ok_and(|file| file.is_file() && file.len() > 0) {
-        let mut file = OpenOptions::new().append(true).open(page)?;
-        file.write_all(PENDING.as_bytes())?;
+        Output::at(page).append(PENDING.as_bytes())?;
     }
     Ok(())
 }
@@ -262,48 +370,14 @@ pub fn unmark_pending(page: &Path) -> io::Result<()> {
     let Some(start) = text.windows(PENDING.len()).rposition(|part| part == PENDING.as_bytes()) else {
         return Ok(());
     };
-    // Other commands may have appended their results since.
-    let mut file = OpenOptions::new().append(true).open(page)?;
-    file.set_len(start as u64)?;
-    file.write_all(&text[start + PENDING.len()..])
+    // The results have been appended since, and perhaps those of other commands.
+    let mut file = OpenOptions::new().write(true).open(page)?;
+    file.seek(SeekFrom::Start(start as u64))?;
+    file.write_all(&text[start + PENDING.len()..])?;
+    file.set_len((text.len() - PENDING.len()) as u64)
 }
 
-pub fn is_same_file(one: &Path, other: &Path) -> bool {
-    fs::canonicalize(one).is_ok_and(|one| fs::canonicalize(other).is_ok_and(|other| one == other))
-}
-
-/// Removes a file, if it is there.
-pub fn remove(file: &Path) -> Result<(), KeepError> {
-    match fs::remove_file(file) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(at(file)(error)),
-        Ok(()) | Err(_) => Ok(()),
-    }
-}
-
-fn remove_junit(file: &Path) -> Result<(), KeepError> {
-    if beginning(file).contains(r#"<testsuites name="trial""#) {
-        remove(file)?;
-    }
-    Ok(())
-}
-
-/// Whether Trial wrote this `summary.json` or `drill.json`, be it damaged or of another version.
-fn is_summary(file: &Path) -> bool {
-    let text = beginning(file);
-    text.contains(r#""schema_version":"#) && text.contains(r#""build":"#)
-}
-
-/// The first bytes of a regular file, and nothing for any other path.
-fn beginning(file: &Path) -> String {
-    let mut bytes = Vec::new();
-    if file.is_file() {
-        // A file that cannot be read is not known to be Trial's.
-        let _ = File::open(file).and_then(|file| file.take(256).read_to_end(&mut bytes));
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
-}
-
-fn at(path: &Path) -> impl FnOnce(io::Error) -> KeepError {
-    let path = path.to_owned();
-    |cause| KeepError::Io { path, cause }
+/// Removes a file if Trial wrote it, and nobody has edited it.
+fn remove(file: &Path) -> Result<(), KeepError> {
+    Output::at(file).remove().map_err(KeepError::at(file))
 }

@@ -176,7 +176,7 @@ fn collect(root: &Path, folder: &Path, files: &mut Vec<String>) {
             files.push(format!("{below} ->"));
         } else if path.is_dir() {
             collect(root, &path, files);
-        } else if !path.ends_with(".trial-output") {
+        } else if !path.ends_with(".trial-output") && !path.ends_with(".trial-checksums") {
             let parts: Vec<&str> = below.split('/').collect();
             let is_time = parts.len() > 2 && parts[0] == "trial-runs" && parts[1].starts_with('2');
             files.push(if is_time {

@@ -156,7 +156,7 @@ impl Findings<'_> {
         // Several may have one key, so the file is named after its text.
         let kept = write(self.folder, &format!("earlier/{name}"), &finding.scenario, finding)?;
         // Only a resumed hunt has this file.
-        let _ = std::fs::remove_file(file(self.folder, name, &key));
+        let _ = reports::whole::Output::at(&file(self.folder, name, &key)).remove();
         let title = readable(&key);
         self.warn(
             name,

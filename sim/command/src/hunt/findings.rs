@@ -347,9 +347,6 @@ pub fn file(folder: &Path, scenario: &str, key: &str) -> PathBuf {
 
 pub fn write(folder: &Path, scenario: &str, key: &str, finding: &Finding) -> Result<PathBuf, KeepError> {
     let path = file(folder, scenario, key);
-    let made = std::fs::create_dir_all(path.parent().unwrap_or(folder));
-    match made.and_then(|()| whole::write(&path, finding.text().as_bytes())) {
-        Ok(()) => Ok(path),
-        Err(cause) => Err(KeepError::Io { path, cause }),
-    }
+    whole::write(&path, finding.text().as_bytes()).map_err(KeepError::at(&path))?;
+    Ok(path)
 }

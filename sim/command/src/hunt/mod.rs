@@ -35,7 +35,7 @@ use super::args::hunt::HuntArgs;
 use super::backend::{Backend, Clients};
 use super::conclusion::{Conclusion, say_not_checked};
 use super::exit::Exit;
-use super::folder::mark_unfinished;
+use super::folder::{check_files, mark_unfinished};
 use super::lint::warn_of_limits;
 use super::plan::{CI_FOLDER, NEEDS_EXEC, PlanError, load_all, needs_exec, not_run, selected, threads, variable_seed};
 use super::publish::{Publish, PublishError};
@@ -164,7 +164,12 @@ fn run(args: &HuntArgs, host: &Host, voice: &mut Voice) -> Result<Exit, Error> {
         .prepare()
         .and_then(|()| host.destinations.claim_chosen())
         .map_err(PlanError::from)?;
-    let folder = store.folder()?;
+    let folder = store.folder().map_err(PlanError::from)?;
+    // A resumed hunt writes its findings again.
+    for (name, hunted) in &corpus.scenarios {
+        let files = hunted.findings.keys().map(|key| findings::file(&folder, name, key));
+        check_files(files).map_err(PlanError::from)?;
+    }
     voice.remark(format!(
         "trial {}: hunting in {}, seed {}{}",
         identity::build(),

@@ -96,7 +96,7 @@ impl Pending {
 
 fn delete(failure: &Unconfirmed) {
     // A folder that stays behind is named nowhere.
-    let _ = fs::remove_dir_all(&failure.folder);
+    let _ = reports::whole::remove_folder(&failure.folder);
 }
 
 /// Makes each failure that no trial has confirmed an inconclusive one, and leaves what it missed not checked.

@@ -2,12 +2,11 @@
 //! describes a service that was watched.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use broker_core::config::Library;
-use reports::escape;
+use reports::{escape, whole};
 use sim_import::{Options, import, normal};
 use sim_init::{Console, Error, Inputs, infer, sources};
 use sim_scenario::scenario::schema;
@@ -132,20 +131,22 @@ fn write(path: &Path, scenario_text: &str, usage: [&str; 2], voice: &mut Voice) 
 
     let files = [(&scenario, scenario_text), (&schema, &schema_text)];
     for (file, text) in files {
-        match create(file, text) {
-            Ok(true) => voice.say(format!("wrote {}", show(file))),
-            Ok(false) if *file == scenario => return refuse_existing(file, voice),
-            Ok(false) if fs::read(file).is_ok_and(|old| old == text.as_bytes()) => {}
-            Ok(false) => voice.say(format!(
+        if fs::read(file).is_ok_and(|old| old == text.as_bytes()) {
+            continue;
+        }
+        match (!file.exists()).then(|| whole::create(file, text.as_bytes())) {
+            Some(Ok(())) => voice.say(format!("wrote {}", show(file))),
+            None if *file == scenario => return refuse_existing(file, voice),
+            None => voice.say(format!(
                 "kept {}, which differs from this version's schema; `trial schema` prints that",
                 show(file)
             )),
-            Err(error) => {
+            Some(Err(error)) => {
                 voice.report(format!(
-                    "error: failed to write {}: {error}\n  hint: name a folder that you can write to",
+                    "error: failed to write {}: {error}\n  hint: make room, or name a folder that you can write to",
                     show(file)
                 ));
-                return Exit::Internal;
+                return Exit::of_write(&error);
             }
         }
     }
@@ -172,17 +173,5 @@ fn scenario_path(path: &Path) -> PathBuf {
         path.to_owned()
     } else {
         path.join(SCENARIO_FILE)
-    }
-}
-
-/// Creates a file and its folders. Returns `false` if the file exists.
-fn create(path: &Path, text: &str) -> io::Result<bool> {
-    if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder)?;
-    }
-    match File::create_new(path) {
-        Ok(mut file) => file.write_all(text.as_bytes()).map(|()| true),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-        Err(error) => Err(error),
     }
 }

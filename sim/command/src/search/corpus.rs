@@ -1,9 +1,9 @@
 //! The state of a hunt, and its file `hunt.json`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
-use std::{fs, io};
 
 use reports::findings::{FindingRow, Identified, Status};
 use reports::requirements::Requirements;
@@ -170,8 +170,7 @@ impl Corpus {
             corpus: self,
         };
         let (path, json) = (folder.join(FILE), serde_json::to_vec(&file).expect("it is JSON"));
-        let written = fs::create_dir_all(folder).and_then(|()| whole::write(&path, &json));
-        written.map_err(|cause| CorpusError::Io(path, cause))
+        whole::write(&path, &json).map_err(|cause| CorpusError::Io(path, cause))
     }
 
     /// Declares which text (`source`) and build (`key`) the scenario `name` has now, and drops the cases and counts

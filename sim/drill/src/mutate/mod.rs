@@ -16,8 +16,8 @@ mod weakenings;
 use core::ops::Range;
 use core::str::FromStr;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use reports::escape::printable;
@@ -174,9 +174,12 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         }
     }
     for new in search.new_scenarios.iter().filter(|_| !options.is_dry_run) {
-        let written = search.write(new);
-        written.map_err(|error| MutateError::Write(new.path.clone(), error))?;
-        report.written.push(new.path.clone());
+        match search.write(new) {
+            Ok(()) => report.written.push(new.path.clone()),
+            Err(error) => report
+                .errors
+                .push(MutateError::Write(new.path.clone(), error).to_string()),
+        }
     }
     Ok(report)
 }
@@ -515,12 +518,11 @@ impl Search<'_, '_> {
         let comment = commented(&format!(
             "This fails with each of these settings, which the included file lets pass:\n{exposed}"
         ));
-        let mut file = OpenOptions::new().write(true).create_new(true).open(&new.path)?;
         // A bound that is added to the included file later is for that file's faults.
         let variant = Variant {
             drops_measures: variant.drops_measures || !new.needs_measures,
             ..variant.clone()
         };
-        file.write_all((comment + &variant.text(&included)).as_bytes())
+        reports::whole::create(&new.path, (comment + &variant.text(&included)).as_bytes())
     }
 }

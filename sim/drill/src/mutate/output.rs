@@ -21,6 +21,9 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// The scenarios that were added to the suite.
     pub written: Vec<PathBuf>,
+    /// Why others could not be written.
+    #[serde(skip)]
+    pub errors: Vec<String>,
     /// The scenarios that were left out.
     pub not_run: Requirements,
     /// Settings that are weak already, and mistakes in `--accept`.
@@ -100,6 +103,7 @@ impl Report {
             schema_version: 1,
             rows: Vec::new(),
             written: Vec::new(),
+            errors: Vec::new(),
             not_run: Requirements::default(),
             warnings: Vec::new(),
         }

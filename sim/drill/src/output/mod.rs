@@ -22,7 +22,6 @@ pub use words::{caveats, statement};
 
 /// Writes `drill.json`, `drill.md`, `index.html` and the runbook.
 pub fn save(results: &Results, folder: &Path) -> io::Result<()> {
-    std::fs::create_dir_all(folder)?;
     let json = serde_json::to_string(results)? + "\n";
     whole::write(&folder.join(stored::FILE), json.as_bytes())?;
     whole::write(&folder.join("drill.md"), markdown(results).as_bytes())?;

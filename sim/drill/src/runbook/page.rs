@@ -88,7 +88,7 @@ pub(super) fn runbook<'a>(results: &'a Results, weaknesses: &[&'a str], folder: 
         blocks.push("## Drill again".to_owned());
         blocks.push(paragraph(
             "Describe the cluster again, import it and drill it. That tests the cures together, on what you have now. \
-             Use another `--out`, since a drill into this folder deletes the plans that undo these steps.",
+             A drill into this folder moves this runbook and its undo plans to `earlier/`.",
         ));
     }
     let mut uncured = Vec::from_iter((1..).zip(texts.iter().copied()));

@@ -77,8 +77,5 @@ fn update(folder: &Path, signature: &str, change: impl FnOnce(&mut Diagnosis)) -
 }
 
 fn write(path: &Path, text: &str) -> Result<(), KeepError> {
-    whole::write(path, text.as_bytes()).map_err(|cause| KeepError::Io {
-        path: path.to_owned(),
-        cause,
-    })
+    whole::write(path, text.as_bytes()).map_err(KeepError::at(path))
 }

@@ -1,11 +1,11 @@
 //! Runs a user's trial with one seed or many, on the sweep engine.
 
 use core::ops::Range;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use reports::escape::{relative_path, shell_word};
 use reports::requirements::Listing;
+use reports::whole::Output;
 use reports_html::timeline::{self, Command};
 use tracing::dispatcher;
 
@@ -221,7 +221,8 @@ fn inspect(run: &Run, trace: Option<&Path>) -> Option<String> {
     let story = run.story();
     println!("{story}");
     let (folder, trace) = run.folder.as_ref().zip(trace)?;
-    let kept = fs::rename(trace, folder.join("trace.txt")).and_then(|()| fs::write(folder.join("story.txt"), story));
+    let kept = (Output::at(&folder.join("trace.txt")).take(trace))
+        .and_then(|()| Output::at(&folder.join("story.txt")).write(story.as_bytes()));
     kept.err()
         .map(|error| format!("failed to write to {}: {error}", folder.display()))
 }
@@ -297,7 +298,7 @@ mod tests {
                 .expect("and exists");
             assert!(folder.starts_with(out.canonicalize().expect("exists")), "{folder:?}");
         }
-        fs::remove_dir_all(scratch).expect("is removed");
+        std::fs::remove_dir_all(scratch).expect("is removed");
     }
 
     #[test]

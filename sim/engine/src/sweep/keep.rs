@@ -6,12 +6,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
+use reports::escape;
 #[cfg(feature = "plots")]
 use reports::plot;
 use reports::record::{SaveError, save};
-use reports::{escape, whole};
-use reports_html::index;
+use reports::whole::{self, Output};
 use reports_html::trial::{REPORT, Trial};
+use reports_html::{index, timeline};
 
 use super::executor::Finished;
 use crate::runner::outcome::Outcome;
@@ -50,6 +51,15 @@ pub enum KeepError {
     #[cfg(feature = "plots")]
     #[error(transparent)]
     Plots(#[from] plot::PlotError),
+}
+
+impl KeepError {
+    /// Adds the place to an error of the file system.
+    #[doc(hidden)]
+    pub fn at(path: &Path) -> impl FnOnce(io::Error) -> KeepError + use<> {
+        let path = path.to_owned();
+        |cause| KeepError::Io { path, cause }
+    }
 }
 
 /// Where the files of one run go. Its own folder is not made before the first trial is kept.
@@ -172,15 +182,36 @@ impl Store {
             Folder::ByTime(_) => Path::new(RUNS),
             Folder::Known { path, .. } => path,
         };
-        fs::create_dir_all(place).map_err(at(place))?;
-        let probe = place.join(format!(".{}.part", std::process::id()));
-        File::create(&probe)
-            .and_then(|_| fs::remove_file(&probe))
-            .map_err(at(place))
+        (fs::create_dir_all(place).and_then(|()| whole::probe(place))).map_err(KeepError::at(place))
+    }
+
+    /// Refuses beforehand to keep a scenario's trials with some seeds, if that would replace a file of the user's.
+    ///
+    /// # Errors
+    /// With the first such file.
+    #[doc(hidden)]
+    pub fn check(&self, scenario: &str, has_seed: impl Fn(u64) -> bool) -> Result<(), KeepError> {
+        let trials = match &*self.folder.lock().expect("no thread panics while it holds the folder") {
+            Folder::Known { path, .. } => path.join(escape::relative_path(scenario)),
+            Folder::ByTime(_) => return Ok(()),
+        };
+        let mut names = ["scenario.toml", "record.json", timeline::FILE, REPORT]
+            .map(String::from)
+            .to_vec();
+        for plot in reports::record::PLOTS.iter().filter(|_| self.has_plots) {
+            names.extend(["svg", "png"].map(|ending| format!("{plot}.{ending}")));
+        }
+        for entry in fs::read_dir(trials).into_iter().flatten().flatten() {
+            if entry.file_name().to_string_lossy().parse().is_ok_and(&has_seed) {
+                let mut files = names.iter().map(|name| entry.path().join(name));
+                files.try_for_each(|file| Output::at(&file).check().map_err(KeepError::at(&file)))?;
+            }
+        }
+        Ok(())
     }
 
     /// Writes the files of a trial, all or none, with its recording and its programs' output if it has any. Returns
-    /// their folder. What was there before is replaced.
+    /// their folder. Trial's earlier files there are replaced.
     pub fn keep_finished(
         &self,
         scenario: &Scenario,
@@ -195,14 +226,14 @@ impl Store {
     /// Keeps the replay of the trial in `recorded`, with its recording and its programs' output.
     pub fn keep_replay(&self, scenario: &Scenario, outcome: &Outcome, recorded: &Path) -> Result<PathBuf, KeepError> {
         let unfinished = self.scratch(scenario, outcome.seed)?;
-        for entry in fs::read_dir(Path::new(".").join(recorded)).map_err(at(recorded))? {
-            let entry = entry.map_err(at(recorded))?;
+        for entry in fs::read_dir(Path::new(".").join(recorded)).map_err(KeepError::at(recorded))? {
+            let entry = entry.map_err(KeepError::at(recorded))?;
             let file = entry.path();
             if file
                 .extension()
                 .is_some_and(|ending| ending == "bin" || ending == "log")
             {
-                fs::copy(&file, unfinished.join(entry.file_name())).map_err(at(&unfinished))?;
+                fs::copy(&file, unfinished.join(entry.file_name())).map_err(KeepError::at(&unfinished))?;
             }
         }
         self.keep_with(scenario, outcome, &unfinished, true)
@@ -212,7 +243,7 @@ impl Store {
     pub fn scratch(&self, scenario: &Scenario, seed: u64) -> Result<PathBuf, KeepError> {
         let parent = self.folder()?.join(escape::relative_path(&scenario.name));
         let unfinished = parent.join(format!(".{seed}.{}.part", std::process::id()));
-        fs::create_dir_all(&unfinished).map_err(at(&unfinished))?;
+        fs::create_dir_all(&unfinished).map_err(KeepError::at(&unfinished))?;
         Ok(unfinished)
     }
 
@@ -256,7 +287,7 @@ impl Store {
         let Folder::Known { path, latest } = &mut *folder else {
             unreachable!("it was named above")
         };
-        fs::create_dir_all(&*path).map_err(at(path))?;
+        fs::create_dir_all(&*path).map_err(KeepError::at(path))?;
         if *latest == Latest::Wanted {
             point_latest_to(path)?;
             *latest = Latest::Set;
@@ -268,7 +299,7 @@ impl Store {
     }
 }
 
-/// Writes the files of a trial into exactly this folder, all or none. What was there before is replaced.
+/// Writes the files of a trial into exactly this folder, all or none. Trial's earlier files there are replaced.
 ///
 /// # Errors
 /// When something cannot be written.
@@ -295,20 +326,24 @@ fn gather<'a>(scenario: &'a Scenario, finished: &'a Finished, unfinished: &Path)
         return Ok(scenario);
     };
     if scratch.folder != unfinished {
-        copy_files(&scratch.folder, unfinished).map_err(at(unfinished))?;
+        copy_files(&scratch.folder, unfinished).map_err(KeepError::at(unfinished))?;
     }
     // It is removed only if the programs have left it empty.
     let _ = fs::remove_dir(unfinished.join(STATE));
     Ok(&scratch.scenario)
 }
 
-/// Copies the files of a kept trial to `folder`, all or none. What was there before is replaced.
+/// Copies the files of a kept trial to `folder`, all or none. Trial's earlier files there are replaced.
 ///
 /// # Errors
 /// When something cannot be read or written.
 pub fn copy_trial(kept: &Path, folder: &Path) -> Result<(), KeepError> {
     let unfinished = scratch_beside(folder)?;
-    commit(copy_files(kept, &unfinished).map_err(at(folder)), &unfinished, folder)
+    commit(
+        copy_files(kept, &unfinished).map_err(KeepError::at(folder)),
+        &unfinished,
+        folder,
+    )
 }
 
 fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
@@ -330,7 +365,7 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
 fn scratch_beside(folder: &Path) -> Result<PathBuf, KeepError> {
     let name = folder.file_name().unwrap_or_default().to_string_lossy();
     let unfinished = folder.with_file_name(format!(".{name}.{}.part", std::process::id()));
-    fs::create_dir_all(&unfinished).map_err(at(&unfinished))?;
+    fs::create_dir_all(&unfinished).map_err(KeepError::at(&unfinished))?;
     Ok(unfinished)
 }
 
@@ -355,7 +390,7 @@ pub fn meaning(check: &str) -> Option<&'static str> {
 
 /// Gives a scratch folder its name if its files were `written`, and removes it otherwise.
 fn commit(written: Result<(), KeepError>, unfinished: &Path, folder: &Path) -> Result<(), KeepError> {
-    let replaced = written.and_then(|()| replace(folder, unfinished).map_err(at(folder)));
+    let replaced = written.and_then(|()| whole::replace_folder(folder, unfinished).map_err(KeepError::at(folder)));
     if replaced.is_err() {
         // The first error is the one to report.
         let _ = fs::remove_dir_all(unfinished);
@@ -366,7 +401,7 @@ fn commit(written: Result<(), KeepError>, unfinished: &Path, folder: &Path) -> R
 /// Two runs of one second get different folders.
 fn make_by_time(time: &str) -> Result<PathBuf, KeepError> {
     let runs = Path::new(RUNS);
-    fs::create_dir_all(runs).map_err(at(runs))?;
+    fs::create_dir_all(runs).map_err(KeepError::at(runs))?;
     for number in 1_u32.. {
         let name = if number == 1 {
             time.to_owned()
@@ -389,8 +424,8 @@ fn point_latest_to(path: &Path) -> Result<(), KeepError> {
     let target = path.strip_prefix(RUNS).unwrap_or(path);
     let new = Path::new(RUNS).join(format!(".latest.{}", std::process::id()));
     let _ = fs::remove_file(&new);
-    link(target, &new).map_err(at(&new))?;
-    fs::rename(&new, &latest).map_err(at(&latest))
+    link(target, &new).map_err(KeepError::at(&new))?;
+    fs::rename(&new, &latest).map_err(KeepError::at(&latest))
 }
 
 #[cfg(unix)]
@@ -406,7 +441,7 @@ fn link(target: &Path, link: &Path) -> io::Result<()> {
 
 fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool) -> Result<(), KeepError> {
     let file = folder.join("scenario.toml");
-    whole::write(&file, to_toml(scenario).as_bytes()).map_err(at(&file))?;
+    whole::write(&file, to_toml(scenario).as_bytes()).map_err(KeepError::at(&file))?;
     if let Some(record) = &outcome.record {
         save(record, &folder.join("record.json"))?;
         if with_plots {
@@ -421,25 +456,4 @@ fn write(folder: &Path, scenario: &Scenario, outcome: &Outcome, with_plots: bool
         Trial::save(folder, record, timeline)?.draw(meaning)?;
     }
     Ok(())
-}
-
-/// Puts `new` into the place of `folder`. Two commands may keep the same trial in one place at the same time: the last
-/// one stays.
-fn replace(folder: &Path, new: &Path) -> io::Result<()> {
-    loop {
-        let replaced = match fs::remove_dir_all(folder) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            Ok(()) | Err(_) => fs::rename(new, folder),
-        };
-        match replaced {
-            // The other one has put its files there in between.
-            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => {}
-            done => return done,
-        }
-    }
-}
-
-fn at(path: &Path) -> impl FnOnce(io::Error) -> KeepError {
-    let path = path.to_owned();
-    |cause| KeepError::Io { path, cause }
 }

@@ -8,6 +8,8 @@ use sim_scenario::scenario::Role;
 use sim_security::Redactor;
 
 use super::Run;
+use reports::whole::{self, Output};
+
 use crate::draft::Draft;
 use crate::error::{Error, failed};
 
@@ -37,10 +39,8 @@ impl Journal {
     /// Replaces the draft in one step, so that a kill leaves a whole one.
     pub fn keep_draft(&self, draft: &Draft) -> Result<(), Error> {
         let file = self.folder.join(DRAFT);
-        let partial = file.with_extension("partial");
-        fs::write(&partial, UNCHECKED.to_owned() + &draft.file_in(&self.folder)?)
-            .and_then(|()| fs::rename(&partial, &file))
-            .map_err(failed("write", &file))
+        let text = UNCHECKED.to_owned() + &draft.file_in(&self.folder)?;
+        whole::write(&file, text.as_bytes()).map_err(failed("write", &file))
     }
 
     /// Keeps only what programs have printed. Captures and listings may hold secrets that Trial does not know.
@@ -51,7 +51,7 @@ impl Journal {
             let file = folder.join(&name);
             let responses = run.observation.requests.iter().map(|result| result.body.as_str());
             let log = without_issued_secrets(&draft.redact(&run.log(&name)), responses);
-            fs::write(&file, log).map_err(failed("write", &file))?;
+            whole::create(&file, log.as_bytes()).map_err(failed("write", &file))?;
         }
         Ok(())
     }
@@ -60,7 +60,7 @@ impl Journal {
     pub fn close(&self, keeps_logs: bool) {
         // What cannot be removed does no harm.
         let _ = if keeps_logs {
-            fs::remove_file(self.folder.join(DRAFT))
+            Output::at(&self.folder.join(DRAFT)).remove()
         } else {
             fs::remove_dir_all(&self.folder)
         };

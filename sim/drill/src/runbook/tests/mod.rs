@@ -417,6 +417,7 @@ fn a_later_drill_leaves_no_stale_file_and_keeps_the_users() {
     let files = || {
         let entries = fs::read_dir(folder.path().join(FOLDER)).into_iter().flatten();
         let mut names = Vec::from_iter(entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()));
+        names.retain(|name| !name.starts_with('.'));
         names.sort();
         names
     };
@@ -433,6 +434,6 @@ fn a_later_drill_leaves_no_stale_file_and_keeps_the_users() {
 
     fs::write(folder.path().join(FILE), "# On call").unwrap();
     let error = save(&results(vec![one_replica("audit", 1, 1)]), &[], folder.path()).unwrap_err();
-    assert!(error.to_string().contains("choose another --out"));
+    assert!(error.to_string().starts_with("runbook.md exists"));
     assert_eq!(fs::read_to_string(folder.path().join(FILE)).unwrap(), "# On call");
 }
