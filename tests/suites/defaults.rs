@@ -197,6 +197,7 @@ fn trials_keys_give_way_to_stated_settings() {
     }
     let error = parse(
         "shop",
+        "shop.toml",
         &text("commit = 'after'\nconsumer = { 'enable.auto.commit' = true }"),
     )
     .unwrap_err();

@@ -203,16 +203,11 @@ fn what_kafka_derives_is_derived() {
     let consumer = format!("{TOPIC}[[consumers]]\nname = \"c\"\ntopic = \"orders\"\n");
     assert_eq!(
         read(&consumer).consumers[0].config.auto_offset_reset,
-        AutoOffsetReset::Earliest
-    );
-    let latest = format!("{consumer}config = {{ \"auto.offset.reset\" = \"latest\" }}");
-    assert_eq!(
-        read(&latest).consumers[0].config.auto_offset_reset,
         AutoOffsetReset::Latest
     );
-    let quiet = format!("{consumer}config = {{ \"fetch.max.wait.ms\" = 10 }}");
+    let earliest = format!("{consumer}config = {{ \"auto.offset.reset\" = \"earliest\" }}");
     assert_eq!(
-        read(&quiet).consumers[0].config.auto_offset_reset,
+        read(&earliest).consumers[0].config.auto_offset_reset,
         AutoOffsetReset::Earliest
     );
 }

@@ -83,7 +83,7 @@ fn too_few_brokers_for_the_offsets_topic_are_pointed_out() {
 #[test]
 fn other_defaults_are_listed_unless_the_file_sets_them() {
     let load = "producers = [{ name = 'p', topic = 'a', rate = 1 }]\n";
-    let expected = "`replication_factor` is 3 (Kafka: 1), `auto.offset.reset` is `earliest` (Kafka: `latest`)";
+    let expected = "`replication_factor` is 3 (Kafka: 1)";
     notes_contain(Level::Background, &format!("{TOPICS}{WORKERS}{load}"), &[expected]);
     let explicit = "topics = [{ name = 'a', replication_factor = 3 }]\n\
                     consumers = [{ name = 'c', topic = 'a', config = { 'auto.offset.reset' = 'earliest' } }]";

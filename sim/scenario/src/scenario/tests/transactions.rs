@@ -54,21 +54,21 @@ fn librdkafka_has_the_older_protocol() {
 }
 
 #[test]
-fn transactional_workers_have_an_id_and_read_committed_records() {
+fn transactional_workers_have_an_id_and_kafkas_isolation_level() {
     let scenario = read(&workers("commit = 'transaction'"));
     reads_back(&scenario);
     let group = &scenario.workers[0];
     assert_eq!(group.producer_of(1).transactional_id.as_deref(), Some("copy-1"));
-    assert_eq!(group.consumer.isolation_level, IsolationLevel::ReadCommitted);
+    assert_eq!(group.consumer.isolation_level, IsolationLevel::ReadUncommitted);
     assert!(!group.consumer_of(1).enable_auto_commit);
 
     let chosen = read(&workers(
-        "commit = 'transaction'\nconsumer = { 'isolation.level' = 'read_uncommitted' }",
+        "commit = 'transaction'\nconsumer = { 'isolation.level' = 'read_committed' }",
     ));
     reads_back(&chosen);
     assert_eq!(
         chosen.workers[0].consumer.isolation_level,
-        IsolationLevel::ReadUncommitted
+        IsolationLevel::ReadCommitted
     );
 }
 

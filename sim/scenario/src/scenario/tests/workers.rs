@@ -38,7 +38,7 @@ fn what_a_worker_leaves_out_has_defaults() {
     let consumer = group.consumer_of(1);
     assert_eq!(consumer.group_id.as_deref(), Some("billing"));
     assert_eq!((consumer.enable_auto_commit, consumer.group_instance_id), (false, None));
-    assert_eq!(consumer.auto_offset_reset, AutoOffsetReset::Earliest);
+    assert_eq!(consumer.auto_offset_reset, AutoOffsetReset::Latest);
 
     let text = worker("commit = \"auto\"\ngroup = \"b\"\nconsumer = { \"group.instance.id\" = \"host\" }");
     let consumer = read(&text).workers[0].consumer_of(2);
@@ -93,7 +93,7 @@ fn messages_about_workers() {
         "start = \"60s\"",
         "count = 3\nstart = \"50s\"\nstagger = \"5s\"",
         "start = \"10s\"\nstop = \"10s\"",
-        "consumer = { \"group.id\" = \"b\", \"enable.auto.commit\" = true }",
+        "commit = \"after\"\nconsumer = { \"group.id\" = \"b\", \"enable.auto.commit\" = true }",
         "consumer = { \"partition.assignment.strategy\" = \"stiky\" }",
         "consumer = { \"partition.assignment.strategy\" = [] }",
         "consumer = { \"partition.assignment.strategy\" = [1] }",

@@ -302,7 +302,6 @@ fn what_a_library_refuses_is_an_error() {
             "heartbeatInterval = 30000",
             "`heartbeatInterval` must be below `sessionTimeout`",
         ),
-        ("aiokafka", "enable_auto_commit = false", "follows from its other keys"),
         ("java-2", "group.protocol = 'consumer'", "before 3.0"),
     ] {
         let error = try_workers("", library, lines).unwrap_err();
