@@ -31,6 +31,7 @@ const LEADER_DOWN: &str = r#"{ at = "15s", for = "10s", kill = "leader of orders
 const LEADER_WIPED: &str = r#"{ at = "15s", for = "10s", wipe = "leader of orders/0" }"#;
 const WORKER_STOPS: &str = r#"{ at = "10s", for = "15s", stop = "client billing/1" }"#;
 const DELETE_RECORDS: &str = r#"{ at = "15s", delete_records = { topic = "orders" } }"#;
+const EARLIEST: &str = "consumer.auto.offset.reset = 'earliest'";
 const LATEST: &str = "consumer.auto.offset.reset = 'latest'";
 
 /// `topic` and `producer` are further keys for the orders, and `rest` has further tables.
@@ -185,7 +186,7 @@ fn a_jump_to_the_end_of_the_log_is_not_blamed_on_the_deletion_before_it() {
     let (deleted, cured) = ([WORKER_STOPS, DELETE_RECORDS], text(&[WORKER_STOPS], LATEST));
     let causes = [Cause::ResetToLatest, Cause::DeleteRecords];
     assert_causes(Count::Skipped, &causes, &text(&deleted, LATEST), &cured);
-    let from_earliest = account(&text(&deleted, ""), 0).causes(Count::Skipped);
+    let from_earliest = account(&text(&deleted, EARLIEST), 0).causes(Count::Skipped);
     assert_eq!(
         from_earliest,
         account(&text(&deleted, LATEST), 0).causes(Count::Skipped)[1..]
@@ -194,8 +195,13 @@ fn a_jump_to_the_end_of_the_log_is_not_blamed_on_the_deletion_before_it() {
 
 #[test]
 fn a_deletion_is_not_blamed_for_records_that_were_skipped_before() {
-    let text = |keys| shop("", "", &[DELETE_RECORDS], &billing(keys));
-    assert_causes(Count::Skipped, &[Cause::StartedAtLatest], &text(LATEST), &text(""));
+    let text = |policy| shop("", "", &[DELETE_RECORDS], &billing(&format!("start = '1s'\n{policy}")));
+    assert_causes(
+        Count::Skipped,
+        &[Cause::StartedAtLatest],
+        &text(LATEST),
+        &text(EARLIEST),
+    );
 }
 
 #[test]
@@ -210,7 +216,7 @@ fn each_way_to_skip_a_record_has_its_cause() {
     for (cause, text, cured) in [
         (
             Cause::Retention,
-            shop(retention, "start = '8s'", &[WORKER_STOPS], &billing("")),
+            shop(retention, "start = '8s'", &[WORKER_STOPS], &billing(EARLIEST)),
             stopped.clone(),
         ),
         (

@@ -187,8 +187,8 @@ fn a_reader_that_retention_overtakes_is_followed_until_it_notices() {
         topics = [{ name = "orders", config = { retention.ms = 8000, segment.ms = 1000 } }]
         producers = [{ name = "shop", topic = "orders", rate = 20 }]"#;
     for reader in [
-        "workers = [{ name = 'billing', topics = ['orders'], processing = '400ms', consumer.max.poll.records = 1 }]",
-        "consumers = [{ name = 'billing', topic = 'orders', start = '5s', processing = '400ms', config.max.poll.records = 1 }]",
+        "workers = [{ name = 'billing', topics = ['orders'], processing = '400ms', consumer = { max.poll.records = 1, auto.offset.reset = 'earliest' } }]",
+        "consumers = [{ name = 'billing', topic = 'orders', start = '5s', processing = '400ms', config = { max.poll.records = 1, auto.offset.reset = 'earliest' } }]",
     ] {
         let run = Trial::from_toml(&format!("{cluster}\n{reader}"))
             .keep(Keep::Nothing)

@@ -70,7 +70,9 @@ impl Shop<'_> {
 }
 
 fn read(text: &str) -> Scenario {
-    parse("shop", "shop.toml", text).unwrap_or_else(|error| panic!("{error}")).scenario
+    parse("shop", "shop.toml", text)
+        .unwrap_or_else(|error| panic!("{error}"))
+        .scenario
 }
 
 fn skipped(outcome: &Outcome) -> u64 {
@@ -201,7 +203,7 @@ fn trials_keys_give_way_to_stated_settings() {
         &text("commit = 'after'\nconsumer = { 'enable.auto.commit' = true }"),
     )
     .unwrap_err();
-    assert!(error.to_string().contains("contradict"), "{error}");
+    assert!(format!("{error:?}").contains("contradict"), "{error:?}");
 }
 
 #[test]
@@ -224,7 +226,7 @@ fn keys_that_would_move_after_the_load_are_not_checked() {
         faults: NEW_PARTITIONS,
         ..Shop::default()
     };
-    shop.assert_doubts(30, "raise `duration` to 100s");
+    shop.assert_doubts(30, "raise `duration` to 1m40s");
     shop.assert_is(100, Status::Missed);
     Shop { faults: "", ..shop }.assert_is(30, Status::Met);
 }

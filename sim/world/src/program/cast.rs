@@ -2,13 +2,14 @@
 
 use core::ops::Range;
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker_core::config::{AcksSetting, ProducerConfig};
 use broker_core::protocol::NewTopic;
 use broker_core::random::Random;
 use broker_core::types::acl::Acl;
-use broker_core::types::{NodeId, PartitionIndex, TopicName};
+use broker_core::types::{GroupId, NodeId, PartitionIndex, TopicName};
 
 use super::client::{Admin, ClientMachine, NewClient, config_of_run};
 use super::clock::Clock;
@@ -17,10 +18,10 @@ use super::env::Env;
 use super::guard::Guarded;
 use super::own::{Main, OwnProgram};
 use super::partition::TopicPartition;
-use super::station::{RESTART_PAUSE, Shared, Station};
+use super::station::{RESTART_PAUSE, Shared, Station, Unread};
 use super::workers;
 use crate::history::{SimTime, What};
-use crate::scenario::{ClientQuota, ConsumerGroup, GroupSettings, ProducerGroup, Scenario, WorkerGroup};
+use crate::scenario::{ClientQuota, CommitMode, ConsumerGroup, GroupSettings, ProducerGroup, Scenario, WorkerGroup};
 
 /// How many clients (producers and consumers together) a program of a user may have.
 pub const MOST_CLIENTS: usize = 4;
@@ -172,6 +173,35 @@ fn partitions_of(scenario: &Scenario, topic: &str) -> u32 {
 }
 
 impl Cast {
+    /// The readers that begin at the start of the log despite their reset policy.
+    pub(crate) fn unread(&self, scenario: &Scenario) -> Vec<Unread> {
+        let starts = scenario.starts().filter(|start| start.overrides_policy());
+        Vec::from_iter(starts.map(|start| {
+            let workers = scenario.workers.iter().find(|workers| workers.name == start.name);
+            let mut members = Vec::from_iter(&self.members);
+            members.retain(|member| member.name.split_once('/').is_some_and(|(name, _)| name == start.name));
+            let mut partitions = BTreeSet::new();
+            for topic in scenario
+                .topics
+                .iter()
+                .filter(|topic| start.topics.contains(&&*topic.name))
+            {
+                let name = TopicName::from(&*topic.name);
+                partitions.extend((0..topic.partitions as i32).map(|index| (name.clone(), PartitionIndex(index))));
+            }
+            let group = start.group.or(start.config.group_id.as_deref());
+            let commits = workers.map_or(start.config.enable_auto_commit, |workers| {
+                workers.commit != CommitMode::None
+            });
+            Unread {
+                group: group.map(GroupId::from),
+                commits: commits && group.is_some(),
+                clients: members.iter().map(|member| member.endpoints.start).collect(),
+                partitions,
+            }
+        }))
+    }
+
     /// The same, followed by `external` and the instances of the scenario's programs.
     pub(crate) fn with_real_clients(mut self, scenario: &Scenario) -> Cast {
         self.push("external".to_owned(), Role::Real);

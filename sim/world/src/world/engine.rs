@@ -180,7 +180,7 @@ impl<'a> World<'a> {
         }
         let programs = cast.members.iter().map(|member| Running::new(member.endpoints.clone()));
         let mut station = Box::new(Station::new(clients, programs.collect(), scenario));
-        station.unread = super::running_system::unread(scenario, &cast);
+        station.unread = cast.unread(scenario);
         let places = nodes.iter().enumerate().map(|(place, node)| (node.id, place));
         let places = places.collect();
         let mut addresses = SortedMap::new();

@@ -4,52 +4,19 @@
 //! that start with the trial begin at the start of the log, until their group has committed an offset.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use broker_core::random::Random;
 use broker_core::trace::Event;
-use broker_core::types::{GroupId, NodeId, PartitionIndex, TopicName, TopicPartition};
+use broker_core::types::{GroupId, NodeId, TopicPartition};
 
 use super::engine::World;
 use super::node::Kind;
 use crate::history::SimTime;
-use crate::program::Cast;
 use crate::program::client::ClientMachine;
-use crate::program::station::Unread;
-use crate::scenario::{CommitMode, Scenario};
 
 /// How long the process of a node had been running when the trial began.
 pub(super) fn uptime(seed: u64, node: NodeId) -> Duration {
     Random::new(seed, &format!("uptime {node}")).duration(Duration::ZERO, Duration::from_hours(30 * 24))
-}
-
-/// The readers that begin at the start of the log despite their reset policy.
-pub(super) fn unread(scenario: &Scenario, cast: &Cast) -> Vec<Unread> {
-    let starts = scenario.starts().filter(|start| start.overrides_policy());
-    Vec::from_iter(starts.map(|start| {
-        let workers = scenario.workers.iter().find(|workers| workers.name == start.name);
-        let mut members = Vec::from_iter(&cast.members);
-        members.retain(|member| member.name.split_once('/').is_some_and(|(name, _)| name == start.name));
-        let mut partitions = BTreeSet::new();
-        for topic in scenario
-            .topics
-            .iter()
-            .filter(|topic| start.topics.contains(&&*topic.name))
-        {
-            let name = TopicName::from(&*topic.name);
-            partitions.extend((0..topic.partitions as i32).map(|index| (name.clone(), PartitionIndex(index))));
-        }
-        let group = start.group.or(start.config.group_id.as_deref());
-        let commits = workers.map_or(start.config.enable_auto_commit, |workers| {
-            workers.commit != CommitMode::None
-        });
-        Unread {
-            group: group.map(GroupId::from),
-            commits: commits && group.is_some(),
-            clients: members.iter().map(|member| member.endpoints.start).collect(),
-            partitions,
-        }
-    }))
 }
 
 impl World<'_> {

@@ -95,9 +95,9 @@ impl Trial<'_> {
         let miss = limit.miss(self.scenario, self.outcome.seen(), self.undecided.is_none());
         let subjects = self.subjects(limit, miss.is_some());
         let evidence = unknown(self.why_unpromised(limit))
+            .and_then(|()| unknown(self.pending.why_unchecked(limit)))
             .and_then(|()| self.evidence(limit))
-            .and_then(|()| self.is_modelled(limit))
-            .and_then(|()| unknown(self.pending.why_unchecked(limit)));
+            .and_then(|()| self.is_modelled(limit));
         let mut result = decide(limit.open(), miss, evidence);
         result.subjects = subjects;
         result
