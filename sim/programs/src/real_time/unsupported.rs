@@ -34,10 +34,8 @@ fn separates_programs(scenario: &Scenario, fault: &Fault) -> bool {
         .instances()
         .map(|(group, number)| format!("{}/{number}", group.name));
     let targets = fault.targets();
-    let is_named = |program: &Target| targets.iter().any(|(_, target)| target.each().contains(program));
-    let named = instances
-        .chain([EXTERNAL.to_owned()])
-        .map(Target::Client)
-        .filter(is_named);
+    let each = || targets.iter().flat_map(|(_, target)| target.each());
+    let is_named = |program: &String| each().any(|target| target.names_program(program));
+    let named = instances.chain([EXTERNAL.to_owned()]).filter(is_named);
     fault.is_on_network() && named.count() >= 2
 }

@@ -240,7 +240,7 @@ impl Calls {
         for name in [&self.client, &self.server] {
             is_program(scenario, name)?;
             if name != group_of(name) {
-                scenario.target_exists(&Target::Client(name.clone()))?;
+                scenario.client_exists(name)?;
             }
         }
         needs_virtual_time(scenario)

@@ -398,8 +398,8 @@ impl Surroundings {
             Target::LeaderOf(name, partition)
             | Target::FollowerOf(name, partition)
             | Target::AnotherFollowerOf(name, partition) => self.partition_exists(name, *partition),
-            Target::Client(program) if program == EXTERNAL => Ok(()),
-            Target::Client(program) => self.client_exists(program),
+            // A name stands for at least one program.
+            Target::Client(program) => self.client_exists(&program.replace("/*", "/1")),
             Target::Zone(zone) => self.zone_exists(zone),
             Target::CoordinatorOf(group) => self.group_exists(group),
             Target::TransactionCoordinatorOf(id) => self.transactional_id_exists(id),
@@ -433,7 +433,10 @@ impl Surroundings {
         Err((format!("`{name}` has no partition {partition}"), hint))
     }
 
-    fn client_exists(&self, program: &str) -> Result<(), Wrong> {
+    pub(super) fn client_exists(&self, program: &str) -> Result<(), Wrong> {
+        if program == EXTERNAL {
+            return Ok(());
+        }
         let (name, number) = program.rsplit_once('/').unwrap_or((program, "0"));
         let mut all = self.clients().chain(self.stoppable());
         let Some(Programs { count, .. }) = all.find(|programs| programs.name == name) else {

@@ -38,7 +38,7 @@ pub enum Target {
     /// The coordinator of a consumer group.
     CoordinatorOf(String),
     /// A client program by its name in the scenario (`<name>/<index>`, index from 1): all of its clients. Or
-    /// [`EXTERNAL`].
+    /// `<name>/*` for all programs of that name, or [`EXTERNAL`].
     Client(String),
     /// Some broker, drawn from the seed when the fault begins. Those with different numbers, from 0, are different brokers.
     AnyBroker(u32),
@@ -94,13 +94,21 @@ impl Target {
         matches!(self, Target::Client(_))
     }
 
+    /// Whether it is the program with this name and number, or all programs of its name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn names_program(&self, instance: &str) -> bool {
+        let Target::Client(name) = self else { return false };
+        name == instance || name.strip_suffix('*').is_some_and(|group| instance.starts_with(group))
+    }
+
     pub(crate) fn is_instance_of(&self, group: &str) -> bool {
         matches!(self, Target::Client(name) if name.split('/').next() == Some(group))
     }
 }
 
 /// How targets are written, and which nodes they mean when the fault begins.
-pub const TARGETS: [(&str, &str); 16] = [
+pub const TARGETS: [(&str, &str); 17] = [
     ("broker 2", "a broker by its id"),
     ("controller 1", "a dedicated controller by number, from 1"),
     ("leader of orders/0", "the leader of a partition"),
@@ -129,6 +137,7 @@ pub const TARGETS: [(&str, &str); 16] = [
         "client checkout/1",
         "a program by name and number, with all of its clients",
     ),
+    ("client checkout/*", "all programs of that name"),
     (
         "client external",
         "the command of `--exec`, or all clients of `trial serve`; only for network and message faults",
@@ -261,6 +270,9 @@ fn parse_one(words: &[&str]) -> Option<Target> {
         ["client", EXTERNAL] => Some(Target::Client(EXTERNAL.to_owned())),
         ["client", name] => {
             let (group, number) = name.rsplit_once('/')?;
+            if number == "*" && !group.is_empty() {
+                return Some(Target::Client((*name).to_owned()));
+            }
             let number: u32 = number.parse().ok()?;
             (number > 0 && !group.is_empty()).then(|| Target::Client(format!("{group}/{number}")))
         }
@@ -281,7 +293,7 @@ pub fn pattern() -> String {
         &["broker", r"\+?[0-9]+"],
         &["(leader|(another )?follower)", "of", PLACE],
         &["(transaction )?coordinator", "of", ID],
-        &["client", &format!(r"(\S+/{NUMBER}|{EXTERNAL})")],
+        &["client", &format!(r"(\S+/({NUMBER}|\*)|{EXTERNAL})")],
     ];
     let forms = forms.map(|words| words.join(" "));
     // Articles may stand between any two words.

@@ -7,7 +7,7 @@ use broker_core::trace::TransactionPhase;
 
 use super::id::Phrase;
 use super::surroundings::Wrong;
-use super::{Calls, Surroundings, Target, api};
+use super::{Calls, Surroundings, api};
 use crate::nearest::did_you_mean;
 use crate::toml_file::keys::Form;
 use crate::toml_file::reader::Value;
@@ -272,9 +272,7 @@ impl Trigger {
                 .and(scenario.partition_exists(topic, *partition)),
             Counted::Transactions(_) => scenario.transactions_exist(),
             Counted::Rebalances(group) | Counted::Lag(group) => scenario.group_exists(group),
-            Counted::RequestsOf(_, client) | Counted::ResponsesTo(_, client) => {
-                scenario.target_exists(&Target::Client(client.clone()))
-            }
+            Counted::RequestsOf(_, client) | Counted::ResponsesTo(_, client) => scenario.client_exists(client),
             Counted::Calls(calls) | Counted::Replies(calls) => calls.can_happen(scenario),
             Counted::FileChanges(program, _) => has_files(scenario, program),
             Counted::Controllers | Counted::Votes | Counted::Requests(_) => Ok(()),
@@ -301,7 +299,7 @@ fn has_files(scenario: &Surroundings, name: &str) -> Result<(), Wrong> {
     if name == group {
         return Ok(());
     }
-    scenario.target_exists(&Target::Client(name.to_owned()))
+    scenario.client_exists(name)
 }
 
 #[cfg(test)]

@@ -75,9 +75,13 @@ impl World<'_> {
                 nodes.dedup();
                 nodes
             }
-            Target::Client(name) => {
-                let endpoints = self.cast.member(name).map(|member| member.endpoints.clone());
-                let places = endpoints.into_iter().flatten();
+            Target::Client(_) => {
+                let named = self
+                    .cast
+                    .members
+                    .iter()
+                    .filter(|member| target.names_program(&member.name));
+                let places = named.flat_map(|member| member.endpoints.clone());
                 places.map(|endpoint| self.roles.len() + endpoint).collect()
             }
         }
