@@ -69,6 +69,9 @@ pub struct Figures {
     /// The figures of each topic that records were sent to. Absent before 0.11.0.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub topics: BTreeMap<String, TopicFigures>,
+    /// The publish latency of each entry of `[[producers]]`, and of workers that write. Absent before 0.13.0.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub producers: BTreeMap<String, Percentiles>,
 }
 
 /// The figures of one group, or of plain consumers.

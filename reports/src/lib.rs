@@ -38,6 +38,8 @@ pub mod capacity;
 pub mod chart;
 pub mod checked;
 pub mod curves;
+#[doc(hidden)]
+pub mod demands;
 pub mod details;
 pub mod diagnosis;
 pub mod escape;

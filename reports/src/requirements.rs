@@ -3,7 +3,7 @@
 //! The last line, JUnit, Markdown, JSON and the exit code all derive from [`Requirements`].
 
 use core::fmt;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -39,9 +39,6 @@ pub struct Requirement {
     /// The amount of an `at_most` or an `at_least`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub limit: u64,
-    /// For the nemesis, the kinds of fault that it may draw.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub fault_kinds: BTreeSet<String>,
     /// For a limit, what those trials showed of each topic or group that it applies to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub subjects: Vec<SubjectResult>,
@@ -171,7 +168,6 @@ impl Requirement {
             is_idle: false,
             trials: None,
             limit: 0,
-            fault_kinds: BTreeSet::new(),
             subjects: Vec::new(),
         }
     }
@@ -194,6 +190,12 @@ impl Requirement {
         self.ended(Status::NotChecked, true, reason.into())
     }
 
+    /// The same, but accepted by the user.
+    #[must_use]
+    pub fn accepted(self, reason: impl Into<String>) -> Requirement {
+        self.ended(Status::Accepted, false, reason.into())
+    }
+
     fn ended(self, status: Status, is_idle: bool, reason: String) -> Requirement {
         Requirement {
             status,
@@ -214,9 +216,7 @@ impl Requirement {
         (!self.is_idle, self.status)
     }
 
-    fn merge(&mut self, mut other: Requirement) {
-        other.fault_kinds.append(&mut self.fault_kinds);
-        self.fault_kinds.clone_from(&other.fault_kinds);
+    fn merge(&mut self, other: Requirement) {
         if other.rank() > self.rank() {
             *self = other;
         } else if other.rank() == self.rank() {
@@ -291,44 +291,6 @@ impl Requirements {
     /// Keeps only those for which `keep` is true.
     pub fn retain(&mut self, keep: impl FnMut(&Requirement) -> bool) {
         self.0.retain(keep);
-    }
-
-    /// A note on each thing that an earlier run required of its trials, and that this one requires less strictly or not
-    /// at all. `forbid` and `at_most` are two ways to write one limit.
-    #[doc(hidden)]
-    pub fn gone_since<'a>(&'a self, earlier: &'a Requirements) -> impl Iterator<Item = String> {
-        earlier.iter().filter_map(|before| {
-            let now = match before.kind {
-                Kind::Forbid | Kind::AtMost => self
-                    .get(Kind::Forbid, &before.name)
-                    .or(self.get(Kind::AtMost, &before.name)),
-                // Entries of `[[faults]]` are named by their position, so their recoveries are compared instead.
-                Kind::Fault if before.name != NEMESIS => return None,
-                Kind::Expect | Kind::Baseline | Kind::Failure | Kind::Scenario | Kind::Shards | Kind::Option => {
-                    return None;
-                }
-                kind => self.get(kind, &before.name),
-            };
-            let title = before.title();
-            let Some(now) = now else {
-                return Some(format!("only the baseline has {title}"));
-            };
-            if let Some(kind) = before.fault_kinds.difference(&now.fault_kinds).next() {
-                return Some(format!("only the baseline's nemesis draws `{kind}`"));
-            }
-            // Files from before 0.12.0 have neither limits nor subjects.
-            let is_looser = match before.kind {
-                Kind::AtLeast => now.limit < before.limit,
-                kind => now.limit > before.limit && (kind == Kind::Forbid || !before.subjects.is_empty()),
-            };
-            is_looser.then(|| {
-                format!(
-                    "{title} was loosened from {} to {}",
-                    thousands(before.limit),
-                    thousands(now.limit)
-                )
-            })
-        })
     }
 
     /// Lets other trials decide all that were not checked.

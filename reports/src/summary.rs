@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::demands::Demands;
 use crate::details::{Coverage, Details};
 use crate::faults::FaultTable;
 use crate::findings::FindingRow;
@@ -208,6 +209,10 @@ pub struct SummaryRow {
     /// not part of the scenario, and before 0.11.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fingerprint: Option<String>,
+    /// Its faults, load and requirements, by which a baseline notices a weaker test. Absent before 0.13.0.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub demands: Option<Demands>,
     /// How it compares with the run that `--baseline` named. `verdict` describes the trials alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<BaselineVerdict>,
@@ -243,6 +248,7 @@ impl SummaryRow {
             findings: Vec::new(),
             cell: None,
             fingerprint: None,
+            demands: None,
             baseline: None,
             details: Details::default(),
         }

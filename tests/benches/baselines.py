@@ -270,16 +270,21 @@ class Bench:
         file.write_text(text)
         first = self.first_seed + (100 if change.has_other_seeds else 0)
         command = [self.binary, "run", str(file), "--seeds", f"{first}..{first + change.seeds}", "--out", str(out)]
-        command += ["--jobs", "1", "--quiet", "--no-plots", "--no-keep"]
+        command += ["--jobs", "1", "--quiet", "--no-plots", "--no-keep", "--no-strict"]
         if change.setting:
             command += ["--set", change.setting]
         subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
+        if change.name == "baseline":
+            # Some changes add a fault to stand for a regression. Without a known design, those are judged too.
+            summary = json.loads((out / "summary.json").read_text())
+            summary["scenarios"][0]["row"]["demands"].pop("design", None)
+            (out / "summary.json").write_text(json.dumps(summary))
         return out
 
     def worse_figures(self, change: Change) -> list[str]:
         baseline = self.run(Change(change.scenario, change.seeds, "baseline"))
         out = self.run(change)
-        command = [self.binary, "report", str(out), "--baseline", str(baseline), "--no-plots"]
+        command = [self.binary, "report", str(out), "--baseline", str(baseline), "--no-plots", "--no-strict"]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         [scenario] = json.loads((out / "summary.json").read_text())["scenarios"]
         if result.returncode not in (0, 1):

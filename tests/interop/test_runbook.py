@@ -53,7 +53,7 @@ def trial(folder: Path, exit_code: int, *arguments: str) -> str:
 def drill(described: Path, exit_code: int) -> list[dict[str, Any]]:
     """Returns the cures of single failures."""
     sources = [f"--from={file.name}" for file in sorted(described.glob("*.txt"))]
-    trial(described, 0, "init", "shop.toml", *sources)
+    trial(described, 0, "init", "shop.toml", "--client=java", *sources)
     trial(described, exit_code, "drill", "shop.toml", "--jobs", "1", "--out", "drill")
     procedures = json.loads((described / "drill/drill.json").read_text()).get("procedures", [])
     return [procedure for procedure in procedures if not procedure["severe"]]

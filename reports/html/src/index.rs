@@ -215,6 +215,7 @@ fn baseline(scenarios: &[ScenarioSummary]) -> String {
     compared.sort_by_key(|(_, verdict)| !verdict.is_worse());
     let rows = compared.iter().map(|(scenario, verdict)| {
         let (tone, word) = match verdict.judged {
+            0 if verdict.is_added => (Word::Pass, "new"),
             0 => (Word::Inconclusive, "not judged"),
             _ if verdict.is_worse() => (Word::Missed, "worse"),
             _ => (Word::Pass, "no worse"),

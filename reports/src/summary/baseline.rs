@@ -13,9 +13,15 @@ use crate::table::{Cell, Table};
 pub struct BaselineVerdict {
     /// How many figures were judged. If it is 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
-    /// Whether something was left out: a figure that is unknown or has too few seeds, or a fault or bound that has gone.
+    /// Whether the comparison leaves a doubt: a figure is unknown or has too few seeds, or the test has become weaker.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub is_partial: bool,
+    /// Whether the baseline lacks the scenario, which then has only its own requirements to meet.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub is_added: bool,
+    /// The reason with which the scenario's `allow` accepts a doubt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<String>,
     /// A sentence for each figure that is worse.
     pub worse: Vec<String>,
     /// A sentence for each count of harmed records that has fallen. The figures in `worse` may be its price.
@@ -77,6 +83,7 @@ impl BaselineVerdict {
     #[must_use]
     pub fn headline(&self) -> String {
         match self.judged {
+            0 if self.is_added => "the scenario is new".to_owned(),
             0 => "no figure could be judged".to_owned(),
             judged => {
                 let worse = format!("{} of {} worse", self.worse.len(), counted(judged, "figure"));
@@ -102,12 +109,14 @@ impl BaselineVerdict {
             baseline.missed(format!("gained: {gains}; cost: {worse}"))
         } else if self.is_worse() {
             baseline.missed(worse)
+        } else if !self.is_partial && (self.judged > 0 || self.is_added) {
+            baseline.met()
+        } else if let Some(reason) = &self.accepted {
+            baseline.accepted(reason)
         } else if self.judged == 0 {
             baseline.unknown([&[self.headline()], &self.notes[..]].concat().join("; "))
-        } else if self.is_partial {
-            baseline.unknown(format!("not everything was compared: {}", self.notes.join("; ")))
         } else {
-            baseline.met()
+            baseline.unknown(self.notes.join("; "))
         }
     }
 

@@ -4,13 +4,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use broker_core::config::{Library, ProducerConfig};
+use reports::numbers::counted;
+use reports::requirements::{self, Requirement};
 use sim_scenario::scenario::{ProducerGroup, Scenario};
 use sim_scenario::toml_file::libraries;
 
 use crate::clients;
 use crate::failure::Failure;
 use crate::kind::Kind;
-use crate::results::{AssumedClients, Cause, Harm, Row, Subject};
+use crate::results::{AssumedClients, Cause, Harm, Row, Subject, WeakerDefaults};
 use crate::scope::Flows;
 
 /// The most common libraries that default to `acks=1` and to `acks=0`.
@@ -71,6 +73,28 @@ pub(crate) fn lost(scenario: &Scenario, row: &Row) -> u64 {
     let is_theirs = |subject: &Subject| matches!(subject, Subject::Topic(topic) if topics.contains(topic));
     let cells = row.cells.iter().filter(|cell| is_theirs(&cell.subject));
     cells.map(|cell| cell.figures.lost.records).sum()
+}
+
+/// The doubt that a row's reruns raise, if the user's `file` has unknown producers, and those could lose records.
+pub(crate) fn doubt(file: &Scenario, row: &Row) -> Option<Requirement> {
+    let may_lose = row.weaker_defaults.iter().any(|rerun| rerun.lost != Some(0));
+    let losses = losses(row).filter(|_| may_lose && file.producers.iter().any(is_unknown))?;
+    let way_out = "name your library with `trial init --client`, or replace each `assumed_library` with it";
+    let requirement = Requirement::open(requirements::Kind::Failure, "with the real producers");
+    Some(requirement.unknown(format!("Java's are assumed, but {losses}; {way_out}")))
+}
+
+/// `when broker 1 crashes, producers with sarama's defaults lose 17 records, and …`
+pub(crate) fn losses(row: &Row) -> Option<String> {
+    let each = row
+        .weaker_defaults
+        .iter()
+        .map(|WeakerDefaults { library, lost, .. }| match lost {
+            Some(lost) => format!("with {library}'s defaults lose {}", counted(*lost, "record")),
+            None => format!("with {library}'s defaults had no verdict"),
+        });
+    let all = each.reduce(|one, other| format!("{one}, and {other}"))?;
+    Some(format!("when {}, producers {all}", row.title()))
 }
 
 /// Marks the harms that only show what a made-up client or load does.

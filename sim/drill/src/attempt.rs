@@ -158,7 +158,7 @@ pub(crate) fn judged(purpose: Purpose, attempts: &[Attempt], trials: Trials<'_>)
             .filter(|limit| !limit.is_kept_in(outcome))
         {
             let reason = format!(
-                "a probing load did not keep it when {}, so your load may not",
+                "a probing load did not keep it when {}, so your load may not; raise the limit",
                 row.title()
             );
             requirements.set(limit.open().unknown(reason));

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
+use reports::demands;
 use reports::requirements::{self, Requirement};
 
 use crate::cure::Cure;
@@ -37,8 +38,9 @@ enum Change {
     Worse,
 }
 
-const TOO_OLD: Change = Change::Unknown("it is from an earlier release, which stored too little; store it again");
-const GROWN: Change = Change::Unknown("a known loss or miss now affects far more records");
+const TOO_OLD: Change = Change::Unknown(demands::TOO_OLD);
+const GROWN: Change =
+    Change::Unknown("a known loss or miss now affects far more records; cure it, or store the baseline again");
 
 struct Baseline<'a> {
     subjects: BTreeMap<&'a Subject, Known<'a>>,
@@ -60,7 +62,8 @@ impl Results {
                 .map(String::as_str)
                 .collect(),
         };
-        let mut doubts = BTreeSet::from_iter(self.requirements.gone_since(&baseline.requirements));
+        let mut doubts = BTreeSet::new();
+        let mut weakenings = BTreeSet::new();
         // A single topic or group that takes the place of a single other one is taken as renamed.
         let mut new_names = BTreeMap::new();
         for subject in baseline.subjects.difference(&self.subjects) {
@@ -70,7 +73,7 @@ impl Results {
             if let (1, [new_name]) = (gone, &added[..]) {
                 new_names.insert(subject, *new_name);
             } else {
-                doubts.insert(format!("only the baseline has {}", subject.name()));
+                weakenings.insert(format!("only the baseline has {}", subject.name()));
             }
         }
         for (row, cell) in baseline.cells() {
@@ -85,7 +88,7 @@ impl Results {
             .iter()
             .filter(|row| !row.kind.is_severe() && !is_tried(row.kind))
         {
-            doubts.insert(format!("only the baseline tried {}", row.kind.name()));
+            weakenings.insert(format!("only the baseline tried {}", row.kind.name()));
         }
         // An older file has no `kinds`, so only its rows show what it tried.
         let mut compared = BTreeSet::from_iter(baseline.kinds.iter().map(String::as_str));
@@ -102,10 +105,32 @@ impl Results {
                 }
             }
         }
+        let mut acceptance = None;
+        match self.demands.as_ref().zip(baseline.demands.as_ref()) {
+            Some((now, before)) => {
+                let before = before.renamed(&new_names.iter().map(|(old, new)| (old.name(), new.name())).collect());
+                weakenings.extend(now.weakenings(&before));
+                acceptance = now.acceptance(&before, !weakenings.is_empty());
+            }
+            None => doubts.extend([demands::TOO_OLD.to_owned()]),
+        }
+        if !weakenings.is_empty() {
+            let weakenings = Vec::from_iter(weakenings).join("; ");
+            doubts.insert(format!("the test is weaker: {weakenings}; {}", demands::WAY_OUT));
+        }
+        if baseline.missing_rows() > 0
+            || baseline
+                .shard
+                .is_some_and(|shard| Some(shard) != self.shard && shard.1 > 1)
+        {
+            doubts.insert("the baseline lacks some of its shards; run `trial merge` on all of them first".to_owned());
+        }
         if !doubts.is_empty() {
             let requirement = Requirement::open(requirements::Kind::Baseline, "");
-            self.requirements
-                .set(requirement.unknown(Vec::from_iter(doubts).join("; ")));
+            self.requirements.set(match acceptance {
+                Some(reason) => requirement.accepted(reason),
+                None => requirement.unknown(Vec::from_iter(doubts).join("; ")),
+            });
         }
         self.has_baseline = true;
         self.judge_failures();

@@ -54,10 +54,12 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
         .iter()
         .any(|producers| !producers.schedule.is_empty())
     {
-        notes.push("producers sent steadily: at their mean rates, or at their last rates if those are higher".into());
+        notes.push(
+            "the table is for steady loads: each producer's mean rate, or its last rate if that is higher".into(),
+        );
     }
     let unwritten = load::add_missing_producers(&mut base);
-    load::hold_autoscalers(&mut base, unchecked);
+    load::hold_autoscalers(&mut base, notes);
     for option in unmodelled_options(scenario) {
         unchecked.set(option);
     }
@@ -88,9 +90,14 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
             measure.quantity,
             Quantity::Retried | Quantity::DeadLettered | Quantity::Stored | Quantity::Members | Quantity::MemberSeconds
         );
-        if measure.from > first_fault || ends_early || grows_with_time {
+        if grows_with_time {
+            notes.push(format!(
+                "{measure} depends on the file's own duration, so only `trial run` checks it"
+            ));
+        } else if measure.from > first_fault || ends_early {
             let requirement = Requirement::open(requirements::Kind::Measure, measure.to_string());
-            unchecked.set(requirement.unknown("it depends on the file's own timeline"));
+            let reason = "it depends on the file's own timeline; remove its `from`, `until` or `at`";
+            unchecked.set(requirement.unknown(reason));
         } else {
             base.measures.push(Measure {
                 from: base.warm_up,
@@ -99,19 +106,8 @@ pub(crate) fn base(scenario: &Scenario, notes: &mut Vec<String>, unchecked: &mut
             });
         }
     }
-    for id in scenario.forbid.iter().filter(|id| !base.forbid.contains(id)) {
-        let requirement = Requirement::open(requirements::Kind::Forbid, id);
-        unchecked.set(requirement.unknown("the drill's own producers write to retry and dead-letter topics"));
-    }
-    for limit in Limit::all(scenario)
-        .iter()
-        .filter(|limit| limit.kind == requirements::Kind::AtLeast)
-    {
-        unchecked.set(limit.open().idle("it is about the file's own faults"));
-    }
-    for name in scenario.expect.names() {
-        let requirement = Requirement::open(requirements::Kind::Expect, name);
-        unchecked.set(requirement.idle("it is about the file's own faults"));
+    if !scenario.expect.names().is_empty() || scenario.at_least.len() + scenario.counts_at_least.len() > 0 {
+        notes.push("`expect` and `at_least` are about the file's own faults, so only `trial run` checks them".into());
     }
     base
 }
@@ -252,6 +248,9 @@ fn with_load(base: &Scenario, kind: Kind, load: Load) -> Scenario {
     let mut scenario = base.clone();
     if load == Load::Probe {
         load::make_probing(&mut scenario);
+        if kind.hits_servers() {
+            load::send_at_once(&mut scenario);
+        }
         if matches!(
             kind,
             Kind::BrokerCrash

@@ -104,7 +104,8 @@ pub(crate) fn derive(
     let mut wiped = brokers.clone();
     wiped.retain(|broker| has_quorum(cluster, broker.voters(scenario)));
     if wiped.len() < brokers.len() {
-        let reason = "no voter lost its disk: with fewer than three, that can destroy the cluster's metadata";
+        let reason = "no voter lost its disk: with fewer than three, that can destroy the cluster's metadata; \
+                      use three controllers, or pass `--skip disk-loss`";
         untried.push((Kind::DiskLoss, reason));
     }
     let mut restarted = Vec::from_iter(brokers.iter().map(|broker| broker.brokers[0]));
@@ -128,7 +129,7 @@ pub(crate) fn derive(
         has_slow_metadata: has_few_retries(scenario),
         ..Failure::on(Kind::RollingRestart, Domain::of(&restarted))
     });
-    failures.extend(client_failures(scenario, untried).into_iter().map(Failure::of));
+    failures.extend(client_failures(scenario).into_iter().map(Failure::of));
     if let Some(model) = DiskModel::of(scenario) {
         failures.push(Failure::of(Kind::DiskFills));
         untried.extend(model.doubt().map(|reason| (Kind::DiskFills, reason)));
@@ -187,7 +188,7 @@ fn has_load_and_hardware(scenario: &Scenario) -> bool {
     speeds != Hardware::default() && scenario.producers.iter().any(|producers| !producers.assumed_rate)
 }
 
-fn client_failures(scenario: &Scenario, untried: &mut Vec<(Kind, &str)>) -> Vec<Kind> {
+fn client_failures(scenario: &Scenario) -> Vec<Kind> {
     let mut kinds = vec![Kind::DoubleLoad];
     let producers = || scenario.producers.iter();
     if producers().any(|group| group.config.acks != AcksSetting::None) {
@@ -198,10 +199,6 @@ fn client_failures(scenario: &Scenario, untried: &mut Vec<(Kind, &str)>) -> Vec<
     }
     if !scenario.workers.is_empty() {
         kinds.extend([Kind::ConsumerCrash, Kind::ConsumerHang, Kind::Redeploy]);
-    }
-    if !scenario.consumers.is_empty() {
-        let reason = "`[[consumers]]` did not fail, since they have no group to take over; `[[workers]]` do";
-        untried.push((Kind::ConsumerCrash, reason));
     }
     kinds
 }

@@ -209,7 +209,10 @@ fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
         let is_window = |planned: &PlannedFault| planned.until == Some(planned.at + UNREPLICATED * 2);
         let mut faults = outcome.plan.iter().zip(&outcome.fired);
         let (idle, _) = faults.find(|(planned, fired)| !**fired && !is_window(planned))?;
-        return Some(format!("`{}` had no effect", idle.fault.text(&Target::to_string)));
+        return Some(format!(
+            "`{}` had no effect; leave it out with `--skip`",
+            idle.fault.text(&Target::to_string)
+        ));
     }
     let mut hit = BTreeSet::new();
     for (planned, fired) in outcome.plan.iter().zip(&outcome.fired) {
@@ -225,7 +228,10 @@ fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
             bands.any(|band| (band.from..=band.to).contains(&(*at as f64 - 1.0)))
         };
         if group.totals.processed > 0 && !group.owners.is_empty() && !hit.iter().any(was_owner) {
-            return Some(format!("no member of {} failed while it had work", group.group));
+            return Some(format!(
+                "no member of {} failed while it had work; leave it out with `--skip`",
+                group.group
+            ));
         }
     }
     None

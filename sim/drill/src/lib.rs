@@ -34,6 +34,7 @@ pub mod mutate;
 pub mod operation;
 mod origins;
 pub mod output;
+mod peak;
 mod placement;
 mod plan;
 mod prerequisites;

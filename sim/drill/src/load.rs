@@ -4,10 +4,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{AcksSetting, Behaviour, Library, ProducerConfig};
-use reports::requirements::{Kind, Requirement, Requirements};
 use sim_history::verdict::Check;
 use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, Topic, WorkerGroup, WorkerProgram};
+
+use crate::clients::defaults;
 
 /// A probing load sends at least this many records a second to each part of a topic that can fail, and to each topic.
 const PART_RATE: f64 = 0.4;
@@ -19,6 +20,8 @@ const TOTAL_BYTES: f64 = 500_000.0;
 const PER_PARTITION: u32 = 8;
 /// A burst fills batches of up to this many records.
 const LARGEST_BATCH: u64 = 100;
+/// With this linger time, several batches leave during a handover.
+const SHORT_LINGER_MS: u64 = 10;
 /// Readers are busy if their whole input would take more than this share of one member's time.
 pub(crate) const BUSY: f64 = 0.2;
 /// How many records each producer should have sent to each partition before a failure.
@@ -66,8 +69,8 @@ pub(crate) fn make_steady(scenario: &mut Scenario) {
 }
 
 /// Holds each group that has an autoscaler at the fewest workers that keep up with the steady load. A failure is
-/// over long before an autoscaler has settled, and may find the group that small. `unchecked` gets each autoscaler.
-pub(crate) fn hold_autoscalers(scenario: &mut Scenario, unchecked: &mut Requirements) {
+/// over long before an autoscaler has settled, and may find the group that small.
+pub(crate) fn hold_autoscalers(scenario: &mut Scenario, notes: &mut Vec<String>) {
     let rates = busy_readers(scenario);
     for index in 0..scenario.workers.len() {
         let most = scenario.most_workers(&scenario.workers[index]);
@@ -78,11 +81,11 @@ pub(crate) fn hold_autoscalers(scenario: &mut Scenario, unchecked: &mut Requirem
                 .map_or(0.0, |rate| rate * workers.processing.as_secs_f64());
             workers.count = ((work / SCALED_UTILIZATION).ceil() as u32).clamp(workers.count, most);
             let members = reports::numbers::counted(workers.count.into(), "member");
-            let requirement = Requirement::open(Kind::Failure, format!("the autoscaler of {}", workers.group));
-            unchecked.set(requirement.unknown(format!(
-                "the group had {members} throughout, and a cure with more members raises `minReplicaCount`; `trial \
-                 run` tests whether it scales"
-            )));
+            notes.push(format!(
+                "{} had {members} throughout, and a cure with more members raises `minReplicaCount`; `trial run` tests \
+                 its autoscaler",
+                workers.group
+            ));
         }
     }
 }
@@ -350,11 +353,33 @@ pub(crate) fn aim_at(
 fn records_per_partition(producers: &ProducerGroup, window: Duration) -> f64 {
     // A producer that lingers beyond the window sends only full batches within it.
     let lingers = Duration::from_millis(producers.config.linger_ms) > window;
-    let batch = producers.config.trial_batch_records.get();
-    let batch = batch.filter(|records| lingers && *records <= LARGEST_BATCH);
+    let batch = fillable_batch(&producers.config).filter(|_| lingers);
     batch
         .map_or(0.0, |records| records as f64 * 1.5 * f64::from(producers.count))
         .max(PER_PARTITION.into())
+}
+
+fn fillable_batch(config: &ProducerConfig) -> Option<u64> {
+    config
+        .trial_batch_records
+        .get()
+        .filter(|records| *records <= LARGEST_BATCH)
+}
+
+/// Shortens the linger time of producers that a failure can harm, and whose batches no burst can fill. A lingering
+/// batch leaves at some point, and that may be just when its leader fails.
+pub(crate) fn send_at_once(scenario: &mut Scenario) {
+    for ProducerGroup { config, .. } in &mut scenario.producers {
+        let is_at_risk = config.acks != AcksSetting::All || gives_up_early(config);
+        if is_at_risk && config.linger_ms > SHORT_LINGER_MS && fillable_batch(config).is_none() {
+            // The delivery timeout includes the linger time, so the batch must not gain that for its retries.
+            if config.delivery_timeout_ms != defaults(config).delivery_timeout_ms {
+                let rest = config.delivery_timeout_ms.saturating_sub(config.linger_ms);
+                config.delivery_timeout_ms = rest + SHORT_LINGER_MS;
+            }
+            config.linger_ms = SHORT_LINGER_MS;
+        }
+    }
 }
 
 /// Keeps the producers that a change of leader can harm sending while each broker hands over its partitions.

@@ -50,6 +50,7 @@ pub(crate) struct Bases {
 }
 
 /// A row that is yet to be tried.
+#[derive(Clone)]
 pub(crate) struct Planned<'a> {
     pub number: usize,
     pub name: String,
@@ -91,7 +92,7 @@ pub(crate) fn plan<'a>(
     };
     for kind in &options.only {
         if failures.iter().all(|failure| failure.kind.name() != kind) {
-            leave_out(kind, "it does not apply to this scenario");
+            leave_out(kind, "it does not apply to this scenario; remove it from `--only`");
         }
     }
     for (kind, reason) in untried {

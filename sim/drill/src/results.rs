@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::{self, Amount, Causes, Count};
+use reports::demands::Demands;
 pub use reports::requirements::Subject;
-use reports::requirements::{self, Listing, Requirement, Requirements};
+use reports::requirements::{self, Listing, Requirement, Requirements, Status};
 use serde::{Deserialize, Serialize};
 
 use crate::kind::Kind;
@@ -36,6 +37,9 @@ pub struct Results {
     /// Its topics and groups, for the same purpose.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub subjects: BTreeSet<Subject>,
+    /// Its load and limits, by which a baseline notices a weaker test. Files from before 0.13.0 lack them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub demands: Option<Demands>,
     /// What the scenario supposes about the real cluster.
     pub assumed: Vec<String>,
     /// The clients among those assumptions.
@@ -373,18 +377,37 @@ impl Results {
             failures.add(match (failing, &row.inconclusive) {
                 (Some(cell), _) => failure.missed(format!("{} did not survive it", cell.subject.name())),
                 (None, Some(reason)) if !row.is_beyond_baseline => failure.unknown(reason),
-                (None, _) if row.is_beyond_baseline && is_red => failure.unknown("the baseline did not try it"),
+                (None, _) if row.is_beyond_baseline && is_red => {
+                    failure.unknown("it does harm, and the baseline did not try it; store the baseline again")
+                }
                 (None, _) => failure.met(),
             });
         }
         for failure in failures.iter() {
             self.requirements.set(failure.clone());
         }
+        if let Some(demands) = &self.demands {
+            // Whether the comparison is accepted depends on the baseline too.
+            let mut accepted = demands.accepted.clone();
+            accepted.remove(&requirements::Kind::Baseline.to_string());
+            self.requirements.accept(&accepted);
+        }
     }
 
     #[doc(hidden)]
     pub fn listing(&self) -> Listing {
-        Listing::of(self.requirements.clone())
+        let mut requirements = self.requirements.clone();
+        // Another shard may put to the test what this one did not.
+        requirements.retain(|one| !one.is_idle || self.shard.is_none_or(|(_, shards)| shards == 1));
+        Listing::of(requirements)
+    }
+
+    /// Why a row's failure was not tested, unless nobody requires that.
+    pub(crate) fn doubt<'a>(&self, row: &'a Row) -> Option<&'a String> {
+        let result = self.requirements.get(requirements::Kind::Failure, &row.title());
+        let is_accepted = result.is_some_and(|result| result.status == Status::Accepted);
+        let is_required = !row.kind.is_severe() && !row.is_beyond_baseline && !is_accepted;
+        row.inconclusive.as_ref().filter(|_| is_required)
     }
 
     pub fn has_failed(&self) -> bool {
@@ -392,11 +415,7 @@ impl Results {
     }
 
     pub fn is_inconclusive(&self) -> bool {
-        let mut single = self
-            .rows
-            .iter()
-            .filter(|row| !row.kind.is_severe() && !row.is_beyond_baseline);
-        self.missing_rows() > 0 || single.any(|row| row.inconclusive.is_some())
+        self.missing_rows() > 0 || self.rows.iter().any(|row| self.doubt(row).is_some())
     }
 
     /// How many rows belong to shards that were not merged.

@@ -1,9 +1,10 @@
 //! Weaknesses of an imported cluster that no trial shows, because the file has no topic or client that they would harm.
 
-use reports::numbers::{counted, size};
+use reports::numbers::{counted, size, time};
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::described::How;
 
+use crate::clients::stated;
 use crate::disks::Forecast;
 use crate::present::abridged;
 use crate::{defaults, origins};
@@ -22,6 +23,16 @@ pub(crate) fn of(file: &Scenario) -> Vec<String> {
         risks.extend(of_endless_retention(file));
         risks.extend(of_retention(file));
         risks.extend(of_disks(file));
+    }
+    for producers in &file.producers {
+        let config = &producers.config;
+        // Some libraries wait for a second by default.
+        if let Some((_, setting)) = stated(config, "linger.ms").filter(|_| config.linger_ms > 1_000) {
+            let (name, time) = (&producers.name, time(config.linger_ms as f64));
+            risks.push(format!(
+                "with {setting}, {name} holds each record back for up to {time}"
+            ));
+        }
     }
     risks.extend_from_slice(&file.described.risks);
     risks

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use reports::demands::{Demand, Demands, Dimension, Kind as DemandKind};
 use reports::requirements::{self, Requirement, Requirements, Status};
 use sim_engine::runner::outcome::Limit;
-use sim_engine::sweep::identity;
-use sim_scenario::scenario::Scenario;
+use sim_engine::sweep::{demands, identity};
+use sim_scenario::scenario::{Expectation, Measure, Scenario};
 use sim_scenario::toml_file::error::ScenarioError;
 use sim_scenario::toml_file::libraries;
 
@@ -22,7 +23,7 @@ use crate::plan::{Bases, Options, Planned, plan};
 use crate::results::{Load, Procedure, Results, Subject, WeakerDefaults};
 use crate::stored::SCHEMA_VERSION;
 use crate::treatment::Treatment;
-use crate::{assumed, case, coordinators, defaults, described, layout, present, risks};
+use crate::{assumed, case, coordinators, defaults, described, layout, peak, present, risks};
 
 /// A cure can uncover another weakness, which is then cured too, in up to this many reruns.
 const ROUNDS: usize = 4;
@@ -79,7 +80,9 @@ impl Drill {
         };
         for (number, omission) in (1..).zip(&scenario.described.not_checked) {
             let requirement = Requirement::open(requirements::Kind::Failure, format!("beyond the import ({number})"));
-            requirements.set(requirement.unknown(omission));
+            requirements.set(requirement.unknown(format!(
+                "{omission}; once you have checked that, remove it from `described.not_checked`"
+            )));
         }
         let mut leave_out = |name: &str, reason: &str| {
             requirements.set(Requirement::open(requirements::Kind::Failure, name).unknown(reason));
@@ -90,8 +93,8 @@ impl Drill {
             leave_out(layout::SHARE_STATE, reason);
         }
         if !options.selects(Kind::PresentState.name()) && present::has_failing_partition(scenario) {
-            let reason =
-                "it was skipped, and the partitions that take no writes now have all their replicas in the trials";
+            let reason = "the partitions that take no writes now have all their replicas in the trials; remove it \
+                          from `--skip`";
             leave_out(Kind::PresentState.name(), reason);
         }
         let mut planned = plan(&bases, options, &mut notes, &mut requirements);
@@ -129,12 +132,20 @@ impl Drill {
             row.number = planned.number;
             if tests_acks == Some(planned.number) {
                 row.weaker_defaults = weaker_defaults(planned, trials)?;
+                if let Some(doubt) = assumed::doubt(scenario, &row) {
+                    requirements.set(doubt);
+                }
             }
             treatments.push(Treatment::new(planned.base, &planned.failure, row));
         }
+        peak::check(scenario, &planned, trials, &mut requirements)?;
         for limit in &limits {
             if limit.result(&requirements).is_none() {
-                requirements.set(limit.open().idle("no single failure was tried with it"));
+                requirements.set(
+                    limit
+                        .open()
+                        .idle("no single failure was tried with it; add one to `--only`"),
+                );
             }
         }
         if !options.no_cures {
@@ -176,6 +187,7 @@ impl Drill {
             subjects: classes::subjects(&bases.whole),
             assumed: bases.sample.assumed.clone(),
             assumed_clients: assumed::clients(&bases.whole),
+            demands: Some(demands(scenario, options)),
             risks: risks::of(scenario),
             notes,
             requirements,
@@ -192,6 +204,42 @@ impl Drill {
         let cured = has_cures.then(|| cured.write().concise());
         Ok(Drill { results, cured })
     }
+}
+
+/// What a drill demands: the file's rates and limits, whatever its own faults and times, and the breadth of the drill.
+fn demands(file: &Scenario, options: &Options) -> Demands {
+    let mut drilled = Scenario {
+        faults: Vec::new(),
+        nemesis: None,
+        cases: None,
+        seeds: 0..1,
+        expect: Expectation::Pass,
+        at_least: BTreeMap::new(),
+        counts_at_least: BTreeMap::new(),
+        ..file.clone()
+    };
+    drilled.measures.retain(Measure::is_bounded);
+    let mut demands = demands::of(&drilled);
+    for load in demands.items.iter_mut().filter(|one| one.kind == DemandKind::Load) {
+        load.amounts.remove(&Dimension::Duration);
+        if let Some(records) = load.amounts.remove(&Dimension::Records) {
+            load.amounts
+                .insert(Dimension::MeanRate, records / file.duration.as_secs_f64());
+        }
+    }
+    demands.design.clear();
+    for (is_given, flag) in [
+        (options.every_broker, "`--every-broker`"),
+        (options.all_topics, "`--all-topics`"),
+        (options.full_load, "`--full-load`"),
+    ] {
+        demands.items.extend(is_given.then(|| Demand {
+            kind: DemandKind::Fault,
+            name: flag.to_owned(),
+            amounts: BTreeMap::new(),
+        }));
+    }
+    demands
 }
 
 /// Pins the replicas where the controller puts them. A few clients are enough to have the internal topics created.

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::bounds::{self, Variant};
 use super::folder::Folder;
 use super::measures::metric;
-use super::scenario::{Scenario, seconds, text, time};
+use super::scenario::{Scenario, seconds, time};
 use super::tally::Checks;
 use super::{Case, Law};
 
@@ -30,15 +30,24 @@ pub(super) const DRILLS: Law = Law {
 /// A change that fails its baseline also fails it beside a larger fault and a slower group that both runs have.
 fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
     let calm = case.scenario.with("faults", json!([]));
-    let client = format!("client {}/1", text(&calm.list("producers")[0]["name"]));
     // Each change is far beyond what another timing could give.
-    let paused = |seconds| calm.adding("faults", json!({ "at": "35s", "for": time(seconds), "pause": client }));
+    let member = format!("client {}/1", calm.readers()[0]);
+    let killed = calm.adding("faults", json!({ "at": "20s", "for": "35s", "kill": member }));
+    let session = |timeout_ms: u32| {
+        killed.editing("workers", |workers| {
+            workers["consumer"]["session.timeout.ms"] = json!(timeout_ms)
+        })
+    };
     let lingering = calm.editing("producers", |producers| producers["config"]["linger.ms"] = json!(900));
     let changes = [
-        Some(("a longer fault", [paused(3), paused(18)])),
+        session(6_000)
+            .zip(session(30_000))
+            .map(|pair| ("a longer session", pair.into())),
         lingering.map(|lingering| ("a longer linger", [calm.clone(), lingering])),
     ];
-    let (change, pair) = case.choose(BASELINES.name, changes).expect("one always applies");
+    let Some((change, pair)) = case.choose(BASELINES.name, changes) else {
+        return;
+    };
     let verdict = |[before, after]: &[Scenario; 2]| {
         let folder = Folder::new(case.trial);
         folder.run(before, 3, "before", "");

@@ -14,6 +14,7 @@ mod folder;
 mod giving_up;
 mod going_on;
 mod harm;
+mod improvements;
 mod measures;
 mod more_harm;
 mod oracle;
@@ -56,11 +57,13 @@ const LAWS: &[Law] = &[
     stopping::LAW,
     untested::LAW,
     untested::BASELINES,
+    untested::DRILLS,
     failed_commands::LAW,
     doubts::PASSES,
     doubts::WAYS_OUT,
     going_on::LAW,
     stated_defaults::LAW,
+    improvements::BASELINES,
 ];
 
 /// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses

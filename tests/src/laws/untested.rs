@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::folder::Folder;
-use super::scenario::{Scenario, time};
+use super::scenario::{Scenario, seconds, time};
 use super::tally::Checks;
 use super::{Case, Law};
 
@@ -19,6 +19,12 @@ pub(super) const BASELINES: Law = Law {
     name: "9 nothing tested is not met: baselines",
     share: 0.12,
     check: check_baselines,
+};
+
+pub(super) const DRILLS: Law = Law {
+    name: "9 nothing tested is not met: drills",
+    share: 0.02,
+    check: check_drills,
 };
 
 fn check(case: &Case<'_>, checks: &mut Checks) {
@@ -121,6 +127,12 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
         .scenario
         .with_measures(vec![json!({ "that": format!("lag({reader})"), "below": 1_000_000 })]);
     let scenario = scenario.with("at_most", json!({ "failed": 1_000_000 }));
+    let scenario = scenario.with("expect", json!(["acknowledged"]));
+    let shorter = scenario.editing("faults", |fault| {
+        if let Some(length) = fault.get("for").map(seconds) {
+            fault["for"] = json!(format!("{}ms", length * 950));
+        }
+    });
     // A commit flushes, so a transaction of the default duration is too short to wait for `linger.ms`.
     let lingers = |producers: &Value| {
         let transactions = &producers["transactions"];
@@ -139,6 +151,14 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
             scenario.with("at_most", json!({ "failed": 2_000_000 })),
         )),
         slower.map(|slower| ("too few seeds", slower)),
+        shorter.map(|shorter| ("a shorter fault", shorter)),
+        lighter(&scenario).map(|lighter| ("a lower rate", lighter)),
+        Some((
+            "a shorter duration",
+            scenario.with("duration", time(scenario.duration() - 1)),
+        )),
+        Some(("a removed expect", scenario.without("expect"))),
+        Some(("a new allow entry", allowing(&scenario))),
     ];
     let (change, variant) = case.choose(BASELINES.name, variants).expect("some apply");
     if change == "a removed scenario" {
@@ -150,13 +170,42 @@ fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
                 .with_measures(Vec::new()),
         );
     }
+    // With one seed, any change of timing could leave a doubt, whether or not the weakening is noticed.
+    let is_retimed = matches!(change, "a shorter fault" | "a lower rate");
+    let seeds = if is_retimed { 3 } else { 1 };
     // Only a run that passes by itself shows what the comparison adds.
-    if folder.run(&scenario, 1, "before", "").exit != 0 {
+    if folder.run(&scenario, seeds, "before", "").exit != 0 {
         return;
     }
     let _ = fs::remove_file(folder.path.join("suite/other.toml"));
-    let ending = folder.run(&variant, 1, "after", "--baseline before");
+    let ending = folder.run(&variant, seeds, "after", "--baseline before");
     if ending.exit != 64 {
         checks.assert(change, ending.exit != 0, &scenario, || format!("{ending:?}"));
     }
+}
+
+fn check_drills(case: &Case<'_>, checks: &mut Checks) {
+    let folder = Folder::new(case.trial);
+    let scenario = &case.scenario;
+    let variants = [
+        lighter(scenario).map(|lighter| ("a lower rate in a drill", lighter, "")),
+        Some(("a new allow entry in a drill", allowing(scenario), "")),
+        Some(("fewer brokers in a drill", scenario.clone(), "--every-broker")),
+    ];
+    let (change, variant, flags) = case.choose(DRILLS.name, variants).expect("some apply");
+    if folder.drill(scenario, "broker-crash", "before", flags).exit <= 1 {
+        let ending = folder.drill(&variant, "broker-crash", "after", "--baseline before");
+        checks.assert(change, ending.exit != 0, scenario, || format!("{ending:?}"));
+    }
+}
+
+/// The change is too small for any figure to show it.
+fn lighter(scenario: &Scenario) -> Option<Scenario> {
+    scenario.editing("producers", |producers| {
+        producers["rate"] = json!(producers["rate"].as_f64().expect("a rate") * 0.97);
+    })
+}
+
+fn allowing(scenario: &Scenario) -> Scenario {
+    scenario.adding("allow", json!("lost-write"))
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::Test;
-use crate::place::Place;
+use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_longer_session_timeout_is_worse_than_the_baseline,
@@ -15,7 +15,10 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_renamed_topic_keeps_its_known_loss,
     a_baseline_of_0_10_fails_nothing_that_it_lacks,
     what_a_baseline_cannot_judge_is_stated,
-    two_lower_bounds_of_recovery_do_not_meet_a_baseline,
+    a_faster_worker_meets_a_baseline_that_did_not_recover,
+    a_further_test_meets_the_baseline_and_hides_no_regression,
+    a_weaker_test_is_not_checked_until_it_is_accepted,
+    a_slow_producer_hides_no_other,
     a_comparison_that_judged_nothing_is_inconclusive,
     a_damaged_baseline_is_refused_before_any_trial,
     bands_of_merged_shards_equal_those_of_one_run,
@@ -101,23 +104,89 @@ fn a_longer_session_timeout_is_worse_than_the_baseline(place: &Place) {
         .prints("not recovered 0 % 100 %");
 }
 
-fn two_lower_bounds_of_recovery_do_not_meet_a_baseline(place: &Place) {
-    let scenario = r#"
-        duration = "30s"
-        topics = [{ name = "orders" }]
-        producers = [{ name = "shop", topic = "orders", rate = 10 }]
-        workers = [{ name = "billing", topics = ["orders"] }]
-        faults = [{ at = "20s", for = "LENGTH", pause = "client billing/1" }]"#;
-    let edit = "--set producers.shop.config.linger.ms=4";
-    for (length, edit, exit) in [("10s", edit, 2), ("10s", "--quiet", 0), ("5s", edit, 0)] {
-        place.write("a.toml", &scenario.replace("LENGTH", length));
-        place.real("run a.toml --seeds 0..5 --out main").ended(0);
-        place
-            .real(&format!(
-                "run a.toml --seeds 0..5 --out new --baseline main --strict {edit}"
-            ))
-            .ended(exit);
+const PAUSE: &str = r#"duration = "30s"
+warm_start = true
+forbid = ["lost"]
+expect = ["processed"]
+cluster = { brokers = 2, config = { "offsets.topic.num.partitions" = 1, "offsets.topic.replication.factor" = 1 } }
+topics = [{ name = "orders", replication_factor = 2 }]
+producers = [{ name = "shop", topic = "orders", rate = 10 }]
+workers = [{ name = "billing", topics = ["orders"], processing = "10ms" }]
+measures = [{ that = "lag(billing)", below = 900 }]
+faults = [{ at = "12s", for = "4s", pause = "client billing/1" }]
+"#;
+
+/// Compares `PAUSE`, after some replacements, with the baseline in `main`.
+fn compare_edited(place: &Place, edits: &[(&str, &str)]) -> Said {
+    let edit = |text: String, (old, new): &(&str, &str)| {
+        assert!(text.contains(old), "{old}");
+        text.replace(old, new)
+    };
+    place.write("suite/a.toml", &edits.iter().fold(PAUSE.to_owned(), edit));
+    place.real("run suite --baseline main --out new")
+}
+
+fn a_faster_worker_meets_a_baseline_that_did_not_recover(place: &Place) {
+    let endless = (r#"for = "4s", "#, "");
+    let unbounded = (", below = 900", "");
+    place.write("suite/a.toml", &PAUSE.replace(endless.0, "").replace(unbounded.0, ""));
+    place.real("run suite --out main").ended(0).prints("at least");
+    compare_edited(place, &[endless, unbounded, ("10ms", "5ms")]).ended(0);
+    compare_edited(place, &[endless, unbounded, ("10ms", "95ms")]).ended(1);
+}
+
+fn a_further_test_meets_the_baseline_and_hides_no_regression(place: &Place) {
+    place.write("suite/a.toml", PAUSE);
+    place.real("run suite --out main").ended(0);
+    let slower = ("rate = 10", "rate = 10, config = { 'linger.ms' = 500 }");
+    let group = r#"workers = [{ name = "archive", topics = ["orders"], processing = "60ms" }, "#;
+    let fault = r#"faults = [{ at = "18s", for = "6s", pause = "client shop/1" }, "#;
+    for edit in [
+        ("workers = [", group),
+        ("faults = [", fault),
+        (r#"for = "4s""#, r#"for = "9s""#),
+        ("below = 900", "below = 800"),
+    ] {
+        let said = compare_edited(place, &[edit]).ended(0);
+        assert!(!said.out.contains("\nnote:"), "{}", said.out);
+        compare_edited(place, &[edit, slower]).ended(1);
     }
+    place.write("suite/b.toml", PAUSE);
+    compare_edited(place, &[]).ended(0).prints("b: added");
+    compare_edited(place, &[slower]).ended(1);
+}
+
+fn a_weaker_test_is_not_checked_until_it_is_accepted(place: &Place) {
+    place.write("suite/a.toml", PAUSE);
+    place.real("run suite --out main").ended(0);
+    let shorter = (r#"for = "4s""#, r#"for = "2s""#);
+    for (edit, named) in [
+        (shorter, "went from 4 s to 2 s"),
+        ((r#"["processed"]"#, "'pass'"), "only the baseline has expect processed"),
+        (("rate = 10", "rate = 9.9"), "the load on orders"),
+    ] {
+        compare_edited(place, &[edit]).ended(2).prints(named);
+    }
+    let accepted = (
+        "forbid",
+        "allow = [{ requirement = 'baseline', reason = 'pauses are shorter now' }]\nforbid",
+    );
+    compare_edited(place, &[shorter, accepted])
+        .ended(0)
+        .prints("1 accepted");
+    // The entry was written for that change, and covers no later one.
+    place.real("run suite --out main").ended(0);
+    compare_edited(place, &[(r#"for = "4s""#, r#"for = "1s""#), accepted]).ended(2);
+}
+
+fn a_slow_producer_hides_no_other(place: &Place) {
+    let batch = "producers = [{ name = 'batch', topic = 'orders', rate = 40, config = { 'linger.ms' = 500 } }, ";
+    place.write("suite/a.toml", &PAUSE.replace("producers = [", batch));
+    place.real("run suite --out main").ended(0);
+    place
+        .real("run suite --baseline main --set producers.shop.config.linger.ms=100 --annotations")
+        .ended(1)
+        .prints("::error title=a::publish p50 of shop is");
 }
 
 fn latencies_and_measures_are_compared_with_the_baseline(place: &Place) {
@@ -137,12 +206,7 @@ fn latencies_and_measures_are_compared_with_the_baseline(place: &Place) {
         .real(&format!("run a.toml --seeds 0..5 {settings} --baseline main --out new"))
         .ended(1);
     let table = place.text("new/baseline.md");
-    for (figure, verdict) in [
-        ("publish p99", "worse"),
-        ("p50 of", "worse"),
-        ("acked", "better"),
-        ("sent", "not compared"),
-    ] {
+    for (figure, verdict) in [("publish p99", "worse"), ("p50 of", "worse"), ("acked", "better")] {
         assert!(
             table
                 .lines()
@@ -150,6 +214,8 @@ fn latencies_and_measures_are_compared_with_the_baseline(place: &Place) {
             "{figure}: {table}"
         );
     }
+
+    assert!(!table.contains("sent"), "neither direction is better: {table}");
 
     place.draw_plots();
     place
@@ -204,19 +270,20 @@ fn verdict(place: &Place, folder: &str, index: usize) -> Value {
 }
 
 fn a_large_loss_in_one_of_three_seeds_is_worse(place: &Place) {
-    place.write("a.toml", SMALL_LOSS);
-    place.real("run a.toml --out main").ended(0);
-    // Which broker leads depends on the seed.
+    // Which broker leads depends on the seed. In the baseline, the one that is cut off has no replica.
     let cut = r#"{ at = "16s", for = "12s", partition = [["broker 2"]] },"#;
     place.write("a.toml", &SMALL_LOSS.replace("\n]", &format!("{cut}]")));
+    place
+        .real("run a.toml --out main --set topics.orders.replicas=[[1,3]]")
+        .ended(0);
     let said = place.real("run a.toml --baseline main --out new --json").ended(1);
     let lost = |trial: &Value| trial["record_counts"]["topics"]["orders"]["lost"].as_u64().unwrap();
     let trials = said.json();
     let large = Vec::from_iter(trials.iter().filter(|trial| lost(trial) > 100));
     assert_eq!(large.len(), 1, "one seed must cut off the leader");
     let worse = verdict(place, "new", 0)["worse"].take();
-    let sentence = worse[0].as_str().unwrap();
-    assert!(sentence.starts_with("lost in orders is"), "{sentence}");
+    let mut sentences = worse.as_array().unwrap().iter().filter_map(Value::as_str);
+    let sentence = sentences.find(|one| one.starts_with("lost in orders is")).unwrap();
     assert!(
         sentence.ends_with(&format!("in seed {})", large[0]["seed"])),
         "{sentence}"
@@ -252,11 +319,14 @@ fn a_known_outage_hides_none_in_another_topic(place: &Place) {
 
 fn new_dead_letters_are_worse(place: &Place) {
     place.write("a.toml", RETRIES);
+    let run = "run a.toml --set workers.billing.poison=0 --set workers.billing.failure=0.1";
     place
-        .real("run a.toml --set workers.billing.poison=0 --out main")
+        .real(&format!("{run} --set workers.billing.attempts=9 --out main"))
         .ended(0);
     place
-        .real("run a.toml --baseline main --annotations")
+        .real(&format!(
+            "{run} --set workers.billing.attempts=1 --baseline main --annotations"
+        ))
         .ended(1)
         .prints("::error title=a::dead-lettered in billing is");
 }
@@ -279,6 +349,10 @@ fn a_baseline_of_0_10_fails_nothing_that_it_lacks(place: &Place) {
     place.real("run a.toml --out new").ended(0);
     place.write("old/summary.json", &place.text("new/summary.json"));
     edit_summary(place, "old", |summary| {
+        summary["scenarios"][0]["row"]
+            .as_object_mut()
+            .unwrap()
+            .remove("demands");
         for trial in figures(summary) {
             trial["peak_lag"] = json!(0);
             trial["p99_ms"]["processed"] = json!(0.1);
@@ -290,13 +364,14 @@ fn a_baseline_of_0_10_fails_nothing_that_it_lacks(place: &Place) {
             }
         }
     });
-    let said = place.real("report new --baseline old").ended(0);
+    let said = place.real("report new --baseline old").ended(2);
     for note in [
         "peak lag is not compared",
         "processed p99 is not compared",
         "lag(billing) is not compared",
         "dead-lettered in billing is not compared",
         "not compared for each topic and group",
+        "store it again",
     ] {
         said.prints(note);
     }
@@ -329,23 +404,17 @@ fn what_a_baseline_cannot_judge_is_stated(place: &Place) {
         dead_worker(place, name, 6_000);
     }
     place.real("run scenarios -E !fresh --seeds 0..2 --out main").ended(0);
-    edit_summary(place, "main", |summary| summary["build"] = json!("0.1.0"));
     let said = place
         .real("run scenarios -E !gone --seeds 0..2 --baseline main --out new")
-        .ended(0);
-    for note in [
-        "both: with 2 seeds, only large changes show",
-        "fresh: added",
-        "gone: removed",
-        "another version",
-    ] {
+        .ended(2);
+    for note in ["fresh: added", "gone: removed"] {
         said.prints(note);
         assert!(place.text("new/baseline.md").contains(note), "{note}");
     }
     let (both, fresh) = (verdict(place, "new", 0), verdict(place, "new", 1));
     assert!(both["judged"].as_u64() > Some(0) && fresh["judged"] == 0);
     assert!(both["notes"].to_string().contains("gone: removed"));
-    assert!(fresh["notes"].to_string().contains("not compared"));
+    assert!(fresh["is_added"] == true);
 
     edit_summary(place, "main", |summary| figures(summary).clear());
     place

@@ -90,14 +90,16 @@ fn a_loss_that_appears_or_grows_fails_the_baseline(place: &Place) {
 
     let again = format!("run a.toml --seeds 7..13 {ACKS_1} --baseline lossy");
     place.real(&again).ended(0).prints("lost in orders");
-    let longer = format!("{again} --set faults.0.for=24s --tolerance 1000% --annotations");
+    let longer = format!("{again} --set faults.0.for=24s");
+    place.real(&longer).ended(0).prints("harder test");
+    let longer = format!("{longer} --set producers.shop.config.linger.ms=6 --tolerance 1000% --annotations");
     place
         .real(&longer)
         .ended(1)
         .prints("::error title=a::lost in orders is");
 
     // A summary of 0.9.0 has no counts.
-    for (folder, exit, text) in [("safe", 1, "lost in orders 0"), ("lossy", 0, "before 0.10.0")] {
+    for (folder, exit, text) in [("safe", 1, "lost in orders 0"), ("lossy", 2, "before 0.10.0")] {
         let summary = place.text(&format!("{folder}/summary.json"));
         place.write("old/summary.json", &summary.replace("record_counts", "absent"));
         place

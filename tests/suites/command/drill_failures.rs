@@ -11,7 +11,6 @@ pub const TESTS: &[(&str, Test)] = tests![
     many_topics_fill_a_disk_together,
     a_compacted_topic_gets_larger_volumes_instead_of_less_retention,
     a_disk_is_not_checked_without_rates_or_a_limit,
-    an_autoscaler_is_not_checked,
     a_nearly_full_or_offline_disk_is_reported,
     survivors_that_cannot_carry_the_load_fail_a_drill,
     ephemeral_storage_is_a_weakness_that_no_flush_cures,
@@ -201,7 +200,7 @@ fn a_restart_exposes_weak_producers_under_a_light_load(place: &Place) {
 
 fn a_restart_exposes_a_few_retries(place: &Place) {
     let with = |retries: u32| {
-        let arguments = format!("--only rolling-restart --set producers.0.config.retries={retries}");
+        let arguments = format!("--only rolling-restart --verbose --set producers.0.config.retries={retries}");
         drill(place, SOUND, &arguments).ended(0)
     };
     with(5).prints("retries=5 gives up before the failover. Cure: retries=");
@@ -306,14 +305,4 @@ fn nothing_starts_on_a_coordinator_whose_appends_stall(place: &Place) {
         place.write("stall.toml", &text.replace("stall_appends", "stuck_disk"));
         place.real(&run).ended(1);
     }
-}
-
-fn an_autoscaler_is_not_checked(place: &Place) {
-    let scenario = r#"
-        topics = [{ name = "orders", partitions = 3, config = { "min.insync.replicas" = 2 } }]
-        producers = [{ name = "shop", topic = "orders", rate = 5 }]
-        workers = [{ name = "billing", topics = ["orders"], count = 2, autoscale = { lagThreshold = 100000 } }]"#;
-    place.write("shop.toml", scenario);
-    let said = place.real("drill shop.toml --only no-failure --strict").ended(2);
-    said.prints("the autoscaler of billing: the group had 2 members throughout");
 }

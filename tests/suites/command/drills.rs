@@ -23,6 +23,11 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_drill_does_not_pass_an_untested_failure,
     #[ignore = "long"]
     a_drill_fails_only_for_what_is_worse_than_its_baseline,
+    a_weaker_drill_does_not_meet_its_baseline,
+    a_drill_asks_nothing_of_what_it_leaves_to_a_run,
+    a_bound_must_hold_at_the_peak_load,
+    a_drill_counts_failed_sends_and_names_them_last,
+    a_long_linger_hides_no_weak_producer,
     the_shards_of_a_drill_merge_into_the_whole,
     a_stored_drill_opens_and_a_damaged_one_is_refused,
     names_stay_text_in_the_outputs_of_a_drill,
@@ -204,6 +209,10 @@ fn a_drill_does_not_pass_an_untested_failure(place: &Place) {
     drill(place, &format!("--only consumer-crash {never}"))
         .ended(2)
         .prints("no member of billing failed");
+    let allow = "allow = [{ requirement = 'failure a consumer dies', reason = 'it is being replaced' }]\n";
+    place.write("accepted.toml", &(allow.to_owned() + include_str!("drills/sound.toml")));
+    let said = place.real(&format!("drill accepted.toml --only consumer-crash {never}"));
+    assert!(said.ended(0).last_line().ends_with("1 requirement accepted"));
     drill(place, "--only consumer-hang --set limits.events=30000")
         .ended(2)
         .prints("untested");
@@ -235,13 +244,84 @@ fn a_drill_fails_only_for_what_is_worse_than_its_baseline(place: &Place) {
     }
 }
 
+fn a_weaker_drill_does_not_meet_its_baseline(place: &Place) {
+    let [only, limit] = ["--only no-failure", "--set at_most={repeated=90}"];
+    drill(place, &format!("{only},redeploy {limit} --out main")).ended(0);
+    let compare = |flags: &str| drill(place, &format!("--baseline main {flags}"));
+    compare(&format!("{only},redeploy --set at_most={{repeated=80}}")).ended(0);
+    for (flags, named) in [
+        (format!("{only} {limit}"), "only the baseline tried redeploy"),
+        (format!("{only},redeploy"), "the limit on repeated"),
+        (format!("{only},redeploy {limit} --set producers.0.rate=1"), "peak rate"),
+    ] {
+        compare(&flags).ended(2).prints(named);
+    }
+}
+
+fn a_drill_asks_nothing_of_what_it_leaves_to_a_run(place: &Place) {
+    let sets = "--set workers.0.autoscale={minReplicaCount=2,maxReplicaCount=6} --set expect=['processed'] \
+                --set consumers=[{name='audit',topic='orders'}] --only broker-crash,consumer-crash";
+    let said = drill(place, sets).ended(0);
+    assert!(!said.out.contains("note:"), "{}", said.out);
+    drill(place, &format!("{sets} --verbose")).prints("tests its autoscaler");
+}
+
+fn a_bound_must_hold_at_the_peak_load(place: &Place) {
+    let with_peak = |rate: u32| {
+        let file = format!(
+            "duration = '5m'
+             topics = [{{ name = 'orders', partitions = 2 }}]
+             producers = [{{ name = 'shop', topic = 'orders', rate = 2, schedule = [{{ at = '60s', for = '20s', rate = {rate} }}] }}]
+             workers = [{{ name = 'billing', topics = ['orders'], processing = '100ms' }}]
+             measures = [{{ that = 'time_lag(billing)', below = '25s' }}]"
+        );
+        place.write("peak.toml", &file);
+        place.real("drill peak.toml --only no-failure")
+    };
+    with_peak(5).ended(0);
+    with_peak(40).ended(2).prints("producers.0.rate=40");
+    let at_peak = "--set producers.0.rate=40 --set producers.0.schedule=[]";
+    place
+        .real(&format!("drill peak.toml --only no-failure --no-cures {at_peak}"))
+        .ended(1);
+}
+
+fn a_drill_counts_failed_sends_and_names_them_last(place: &Place) {
+    let hasty = "--set producers.0.config.delivery.timeout.ms=3000 --set producers.0.config.request.timeout.ms=2000";
+    let said = drill(place, &format!("--only broker-crash --no-cures --out out {hasty}")).ended(0);
+    let results: Value = serde_json::from_str(&place.text("out/drill.json")).unwrap();
+    let most = cells(&results)
+        .filter_map(|cell| cell["failed"].as_u64())
+        .max()
+        .unwrap();
+    assert!(
+        said.last_line()
+            .ends_with(&format!("up to {most} sends failed in orders"))
+    );
+    said.prints("reordered failed unavailable");
+}
+
+fn a_long_linger_hides_no_weak_producer(place: &Place) {
+    let linger = "--no-cures --set producers.0.config.linger.ms=5000 --set producers.0.config.batch.size=1000000";
+    for seed in 0..2 {
+        let restart = format!("{linger} --seed {seed} --only rolling-restart --set producers.0.config.retries=3");
+        drill(place, &restart)
+            .ended(0)
+            .prints("sends fail")
+            .prints("linger.ms=5000");
+        let crash = format!("{linger} --seed {seed} --only broker-crash");
+        drill(place, &format!("{crash} {ACKS_1}")).ended(1).prints("loss");
+    }
+    drill(place, &format!("{linger} --only broker-crash")).ended(0);
+}
+
 fn the_shards_of_a_drill_merge_into_the_whole(place: &Place) {
     let flags = format!("{ACKS_1} --only no-failure,zone-crash");
     drill(place, &format!("{flags} --out whole")).ended(1);
     drill(place, &format!("{flags} --out 1 --shard 1/2"));
     drill(place, &format!("{flags} --out 2 --shard 2/2")).ended(1);
     place.real("merge 2 1 --out merged").ended(1);
-    place.real("report merged").ended(0);
+    place.real("report merged").ended(1);
     for file in ["drill.json", "index.html", "no-failure/0/record.json"] {
         assert_eq!(
             place.text(&format!("merged/{file}")),
@@ -289,7 +369,7 @@ fn names_stay_text_in_the_outputs_of_a_drill(place: &Place) {
     let group = "--set workers.0.group=<i>|x --set workers.0.commit=before --set assumed=[\"<i>\"]";
     let said = drill(
         place,
-        &format!("{group} --only consumer-crash --out out --profile ci --annotations"),
+        &format!("{group} --only consumer-crash --out out --profile ci --annotations --verbose"),
     )
     .ended(1);
     said.prints("::error file=sound.toml").prints("assumed: <i>");

@@ -9,7 +9,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_cure_has_the_names_of_its_library_and_keeps_that,
     a_background_commit_loses_the_record_in_progress,
     a_drill_says_what_no_setting_cures,
-    the_last_line_of_a_drill_names_the_assumed_clients,
+    a_drill_does_not_pass_producers_of_an_unknown_library,
     weaker_defaults_are_tried_where_they_can_lose,
     why_names_the_library_beside_its_own_settings,
     a_grid_compares_libraries,
@@ -58,34 +58,29 @@ fn a_drill_says_what_no_setting_cures(place: &Place) {
     assert!(!place.0.join("out/cured.toml").exists());
 }
 
-fn the_last_line_of_a_drill_names_the_assumed_clients(place: &Place) {
+fn a_drill_does_not_pass_producers_of_an_unknown_library(place: &Place) {
     let topics = "Topic: orders\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas=2\n\
                   \tTopic: orders\tPartition: 0\tLeader: 1\tReplicas: 1,2,3\tIsr: 1,2,3\n";
     place.write("topics.txt", topics);
     place.real("init java.toml --from topics.txt").ended(0);
-    let flags = "--only broker-crash --set producers.0.rate=5 --strict --junit junit.xml";
-    let said = place.real(&format!("drill java.toml {flags} --out out")).ended(0);
+    let flags = "--only broker-crash --set producers.0.rate=5 --junit junit.xml";
+    let said = place.real(&format!("drill java.toml {flags} --out out")).ended(2);
     let results: Value = serde_json::from_str(&place.text("out/drill.json")).unwrap();
     assert_eq!(results["assumed_clients"]["producers"][0], "producer");
     let lost = results["rows"][0]["weaker_defaults"][0]["lost"].as_u64().unwrap();
-    let measured = format!("defaults lose {lost} records, and with kafka-go");
+    assert!(lost > 1);
+    let measured = format!("defaults lose {lost} records");
+    said.prints("not checked: failure with the real producers")
+        .prints(&measured);
     assert!(
-        lost > 1
-            && said.last_line().starts_with("passed")
-            && said
-                .last_line()
-                .contains("; 2 risks; assumes Java producers, and Java consumers in consumer; ")
+        said.last_line()
+            .ends_with("; 2 risks; assumes Java producers, and Java consumers in consumer")
     );
-    let markdown = place.text("out/drill.md").replace('\\', "");
-    for text in [
-        said.last_line(),
-        markdown.lines().last().unwrap(),
-        &place.text("junit.xml"),
-    ] {
+    for text in [place.text("out/drill.md"), place.text("junit.xml")] {
         assert!(text.contains(&measured), "{text}");
     }
-    for command in ["merge out", "report out --strict"] {
-        assert_eq!(place.real(command).ended(0).last_line(), said.last_line());
+    for command in ["merge out", "report out"] {
+        assert_eq!(place.real(command).ended(2).last_line(), said.last_line());
     }
 
     place
@@ -99,8 +94,8 @@ fn the_last_line_of_a_drill_names_the_assumed_clients(place: &Place) {
 
 fn weaker_defaults_are_tried_where_they_can_lose(place: &Place) {
     let topics = r#"topics=[{name="orders",replicas=[[1,2,3]]},{name="idle",replicas=[[3,1,2]]}]"#;
-    let said = drill(place, "java", &format!("--only broker-crash --set {topics}")).ended(0);
-    let line = said.last_line();
+    let said = drill(place, "java", &format!("--only broker-crash --verbose --set {topics}")).ended(0);
+    let line = said.out.lines().find(|line| line.starts_with("assumed: when")).unwrap();
     assert!(
         line.contains("when broker 3 crashes") && !line.contains("lose 0"),
         "{line}"

@@ -46,7 +46,7 @@ fn described(name: &str, replicas: &str, config: &str) -> String {
 /// Imports the files, and crashes a broker.
 fn drill(place: &Place, files: &[(&str, &str)]) -> Said {
     let _ = std::fs::remove_file(place.0.join("s.toml"));
-    let mut command = "init s.toml".to_owned();
+    let mut command = "init s.toml --client java".to_owned();
     for (path, text) in files {
         place.write(path, text);
         command += &format!(" --from {path}");
@@ -177,7 +177,7 @@ fn a_patch_applies_in_a_folder_of_a_repository(place: &Place) {
     );
 
     std::fs::remove_file(place.0.join(file)).unwrap();
-    place.real("report out").ended(0);
+    place.real("report out").ended(1);
     assert!(place.text("out/runbook.md").contains("There is no patch"));
     assert!(!place.0.join("out/runbook/files.patch").exists());
 }

@@ -96,7 +96,7 @@ fn cure(place: &Place, deployment: &Deployment, flags: &str) {
 
     // The file of this topic states nothing that a cure changes, so it has the brokers' defaults.
     place.write("deploy/later.properties", "segment.ms=86400000\n");
-    place.real("init trial/cured.toml --from deploy").ended(0);
+    place.real("init trial/cured.toml --from deploy --client java").ended(0);
     let said = place.real(&format!(
         "drill trial/cured.toml --jobs 1 --no-cures --json --out cured {REVEALING}"
     ));

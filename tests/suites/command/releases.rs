@@ -461,12 +461,16 @@ fn assert_drill_opens_whole_and_serves_as_a_baseline(place: &Place, version: &st
     unpack(place, &release(version).files);
     place.real("merge drill --out merged").ended(1).prints("Cure: acks=all");
     assert_keeps_values(&stored(place, "drill/drill.json"), &stored(place, "merged/drill.json"));
-    place.real("report drill").ended(0);
+    place.real("report drill").ended(1);
     place.real("lint drill/cured.toml").ended(0);
 
     place.write("scenarios/acks-1.toml", ACKS_1);
     let compared = format!("{DRILL} --no-cures --baseline drill --out compared");
-    place.real(&compared).ended(0);
+    place
+        .real(&compared)
+        .ended(2)
+        .prints("known loss")
+        .prints("store it again");
     place
         .real(&format!("{compared} --set topics.orders.replication_factor=1"))
         .ended(1)
@@ -494,7 +498,10 @@ fn released_0_11_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
 
     place.write("scenarios/dead-worker.toml", DEAD_WORKER);
     let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds --no-plots";
-    place.real(&format!("{run} --out same")).ended(0);
+    place
+        .real(&format!("{run} --out same"))
+        .ended(2)
+        .prints("store it again");
 
     // The producer loses some responses, and sends those records again.
     let retries = r#"rate = 10, config = { "enable.idempotence" = false, "request.timeout.ms" = 500 }"#;
@@ -517,7 +524,7 @@ fn released_0_11_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
 fn assert_run_opens_whole(place: &Place, version: &str) {
     place.draw_plots();
     unpack(place, &release(version).files);
-    place.real("merge seeds --out merged").ended(0);
+    place.real("merge seeds --out merged --no-strict").ended(0);
     let curves = |folder: &str| stored(place, &format!("{folder}/curves.json"))["scenarios"].take();
     let band = curves("seeds").as_object().unwrap().values().next().unwrap().clone();
     assert_eq!(band["trials"].as_array().unwrap().len(), 6);
@@ -531,7 +538,10 @@ fn assert_run_opens_whole_and_serves_as_a_baseline(place: &Place, version: &str)
     assert_run_opens_whole(place, version);
     place.write("scenarios/dead-worker.toml", DEAD_WORKER);
     let run = "run scenarios/dead-worker.toml --seeds 0..6 --baseline seeds";
-    place.real(&format!("{run} --no-plots --out same")).ended(0);
+    place
+        .real(&format!("{run} --no-plots --out same"))
+        .ended(2)
+        .prints("store it again");
     place.write("scenarios/dead-worker.toml", &DEAD_WORKER.replace("6000", "12000"));
     place.real(&format!("{run} --out slower")).ended(1);
     let comparison = place.text("slower/baseline.md");

@@ -326,7 +326,7 @@ fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
     said.prints("which the scenario forbids");
 
     let said = place
-        .real(&format!("{drill},zone-crash --set forbid=['skipped']"))
+        .real(&format!("{drill},zone-crash --set forbid=['skipped'] --no-strict"))
         .ended(0);
     said.prints("not checked: failure zone-crash: it does not apply")
         .prints("not checked: forbid skipped: the scenario has no consumer");

@@ -15,7 +15,9 @@ fn import(place: &Place, state: &str) {
         );
         place.write(&format!("{state}/{tool}.txt"), &std::fs::read_to_string(path).unwrap());
     }
-    place.real(&format!("init {state}.toml --from {state}")).ended(0);
+    place
+        .real(&format!("init {state}.toml --from {state} --client java"))
+        .ended(0);
 }
 
 fn a_described_cluster_gets_a_runbook_and_passes_once_that_was_followed(place: &Place) {

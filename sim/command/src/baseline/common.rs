@@ -1,6 +1,7 @@
 //! Selects the figures that two runs of a scenario have in common, and says which it leaves out.
 
 use reports::account::{Amount, Count};
+use reports::demands::TOO_OLD;
 use reports::figures::Figure;
 use reports::latency::Span;
 use reports::summary::SummaryRow;
@@ -31,32 +32,27 @@ struct Rows<'a> {
 #[derive(Default)]
 pub(super) struct Selection {
     pub figures: Vec<Common>,
-    /// What is left out.
-    pub notes: Vec<String>,
-    /// Whether something that is left out may have got worse.
-    pub is_partial: bool,
+    /// What is left out although it may have got worse.
+    pub doubts: Vec<String>,
+    /// The ways in which this run's test is weaker.
+    pub weakenings: Vec<String>,
+    /// Whether it has more faults or load.
+    pub is_harder: bool,
 }
 
 pub(super) fn select(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64) -> Selection {
     let rows = Rows::new(baseline, run);
-    let mut notes = Vec::new();
-    for (row, side) in rows.sides() {
-        if row.details.figures.is_empty() {
-            let side = side.name();
-            notes.push(format!(
-                "not compared: {side} has no figures; run it again with this version"
-            ));
-            return Selection {
-                notes,
-                ..Selection::default()
-            };
-        }
+    let mut selection = Selection::default();
+    let Selection { figures, doubts, .. } = &mut selection;
+    if let Some((_, side)) = rows.sides().iter().find(|(row, _)| row.details.figures.is_empty()) {
+        doubts.push(format!(
+            "{} has no figures; run it again with this version",
+            side.name()
+        ));
+        return selection;
     }
     let (oldest, old_side) = rows.oldest;
-    let mut figures = Vec::new();
     let mut lacks_parts = false;
-    let has_counts = !baseline.details.account.is_empty() || !run.details.account.is_empty();
-    let mut is_partial = has_counts && oldest < Format::V0_12;
     for quantity in Quantity::all(baseline, run) {
         match quantity.kind {
             Kind::Records(_) => {}
@@ -70,26 +66,38 @@ pub(super) fn select(baseline: &SummaryRow, run: &SummaryRow, tolerance: f64) ->
             _ => {}
         }
         match rows.common(&quantity, tolerance) {
-            Ok(common) => figures.push(common),
-            Err(why) => notes.push(format!("{} is not compared: {why}", quantity.name())),
+            Ok(common) => figures.extend(common),
+            Err(why) => doubts.push(format!("{} is not compared: {why}", quantity.name())),
         }
-        is_partial |= quantity.has_become_unknown(baseline, run) || quantity.values(run, Side::Run).is_empty();
     }
-    let gone = run.details.requirements.gone_since(&baseline.details.requirements);
-    let vanished = Vec::from_iter(gone.chain(rows.vanished()));
-    is_partial |= !vanished.is_empty();
-    notes.extend(vanished);
     if lacks_parts {
-        notes.push(format!(
+        doubts.push(format!(
             "outage, peak lag and recovery are not compared for each topic and group: {} is from before 0.11.0",
             old_side.name()
         ));
     }
-    Selection {
-        figures,
-        notes,
-        is_partial,
+    let (topics, groups) = Part::all(baseline, run);
+    for (kind, parts) in [("topics", &topics), ("groups", &groups)] {
+        let ambiguous = parts.iter().filter(|part| part.is_ambiguous());
+        doubts.extend(
+            ambiguous.map(|part| format!("the {kind} {part} are compared only together; rename one at a time")),
+        );
     }
+    selection.weakenings = rows.vanished(&topics, &groups);
+    match (&baseline.demands, &run.demands) {
+        (Some(before), Some(after)) => {
+            let producers = Part::producers(baseline, run);
+            let parts = topics.iter().chain(&groups).chain(&producers);
+            let before = before.renamed(&parts.filter_map(Part::renaming).collect());
+            selection.weakenings.extend(after.weakenings(&before));
+            selection.is_harder = after.is_harder_than(&before);
+        }
+        (None, _) => selection.doubts.push(TOO_OLD.to_owned()),
+        (_, None) => selection
+            .doubts
+            .push("this run is from an earlier release; run it again".to_owned()),
+    }
+    selection
 }
 
 impl<'a> Rows<'a> {
@@ -111,9 +119,8 @@ impl<'a> Rows<'a> {
         [(self.baseline, Side::Baseline), (self.run, Side::Run)]
     }
 
-    /// Notes on the topics and groups whose records the baseline counted, and this run does not count by themselves.
-    fn vanished(&self) -> Vec<String> {
-        let (topics, groups) = Part::all(self.baseline, self.run);
+    /// Notes on the topics and groups whose records the baseline counted, and this run does not.
+    fn vanished(&self, topics: &[Part], groups: &[Part]) -> Vec<String> {
         let mut notes = Vec::new();
         let inputs = |row: &'a SummaryRow, group: &String| row.details.figures.trials().first()?.inputs.get(group);
         for group in self.run.details.account.groups.keys() {
@@ -132,14 +139,12 @@ impl<'a> Rows<'a> {
                 let [before, after] = self
                     .sides()
                     .map(|(row, side)| records::total(row, count, part.names(side)));
-                if before.records > 0 && after.records == 0 {
+                // A better design leaves its retry and dead-letter topics empty.
+                let diverted = self.baseline.groups.retried + self.baseline.groups.dead_lettered;
+                if before.records > diverted && after.records == 0 {
                     let count = count.name();
                     notes.push(format!(
                         "{kind} {part} had {before} {count} in the baseline, but {after} in this run"
-                    ));
-                } else if part.is_ambiguous() {
-                    notes.push(format!(
-                        "the {kind}s {part} are compared only together; rename one at a time"
                     ));
                 }
             }
@@ -147,8 +152,8 @@ impl<'a> Rows<'a> {
         notes
     }
 
-    /// The error says why the figure cannot be compared.
-    fn common(&self, quantity: &Quantity, tolerance: f64) -> Result<Common, String> {
+    /// `None` if the figure cannot have got worse. The error says why it cannot be compared although it may have.
+    fn common(&self, quantity: &Quantity, tolerance: f64) -> Result<Option<Common>, String> {
         let mut totals = None;
         if let (Kind::Records(count), Some(part)) = (&quantity.kind, &quantity.part) {
             let [before, after] = self
@@ -158,9 +163,9 @@ impl<'a> Rows<'a> {
             totals = Some((before, after));
         }
         let [before, after] = self.sides().map(|(row, side)| quantity.values(row, side));
+        // The demands and the counts show whether it has gone because the test is weaker.
         if before.is_empty() || after.is_empty() {
-            let side = if after.is_empty() { Side::Baseline } else { Side::Run };
-            return Err(format!("only {} has it", side.name()));
+            return Ok(None);
         }
         if !self.is_same_format && self.was_corrected(&quantity.kind) {
             let (format, side) = self.oldest;
@@ -171,16 +176,15 @@ impl<'a> Rows<'a> {
             ));
         }
         let scale = quantity.kind.scale(self.run.details.figures.trials(), tolerance);
-        let scale = scale.ok_or("neither direction is better")?;
-        Ok(Common {
+        Ok(scale.map(|scale| Common {
             quantity: quantity.clone(),
             samples: Samples { before, after, scale },
             totals,
-        })
+        }))
     }
 
     fn check_totals(&self, count: Count, totals: [Amount; 2]) -> Result<(), String> {
-        let [_, after] = totals;
+        let [before, after] = totals;
         let needed = Format::first_with(count);
         for ((row, side), total) in self.sides().into_iter().zip(totals) {
             // A total of zero gives the count of every seed.
@@ -192,8 +196,11 @@ impl<'a> Rows<'a> {
                 ));
             }
         }
-        if after == Amount::UNKNOWN {
-            return Err("it is unknown in this run".to_owned());
+        // A lower bound above the baseline's count can still show that it is worse.
+        if before.is_exact && !after.is_exact && after.records <= before.records {
+            return Err(format!(
+                "it is {after} in this run; let the trials run to their end, with the baseline's `evidence`"
+            ));
         }
         Ok(())
     }

@@ -1,28 +1,47 @@
 //! Matches the scenarios of two runs by name, and judges each figure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Amount;
-use reports::numbers::counted;
+use reports::demands::WAY_OUT;
 use reports::run::{RunSummary, ScenarioSummary};
 
 use super::common::{self, Common, Selection};
 use super::difference::Difference;
+use super::parts::Part;
 use super::quantity::{Kind, Quantity};
-use super::samples::{Edit, MANY_SEEDS, Verdict};
+use super::records;
+use super::samples::{Edit, Verdict};
 use crate::exit::Exit;
 
+const MORE_SEEDS: &str = "use `--seeds 0..20` for both runs";
+
 /// A run against its baseline.
+#[derive(Default)]
 pub struct Comparison {
     pub(super) rows: Vec<Row>,
-    /// What was not compared, and what else the reader must know, with the scenario if it concerns only one.
+    /// The doubts, and what else the reader must know, with the scenario if it concerns only one.
     pub(super) notes: Vec<(Option<String>, String)>,
-    /// The scenarios of which something was left out.
+    /// The scenarios that have a doubt.
     pub(super) partial: BTreeSet<String>,
+    /// The reason with which each scenario accepts its doubts.
+    pub(super) accepted: BTreeMap<String, String>,
+    /// The scenarios that only this run has.
+    pub(super) added: BTreeSet<String>,
     /// Those that only the baseline has.
     pub(super) removed: Vec<String>,
     /// As a share of the baseline's mean.
     pub(super) tolerance: f64,
+}
+
+/// A scenario that both runs have.
+struct Matched<'a> {
+    run: &'a ScenarioSummary,
+    figures: Vec<Common>,
+    edit: Edit,
+    is_harder: bool,
+    keeps_design: bool,
+    has_new_producer: bool,
 }
 
 pub(super) struct Row {
@@ -39,71 +58,54 @@ impl Comparison {
         let names = baseline.scenarios.iter().map(|scenario| scenario.row.scenario.clone());
         let removed = Vec::from_iter(names.filter(|name| find(run, name).is_none()));
         let mut comparison = Comparison {
-            rows: Vec::new(),
-            partial: BTreeSet::new(),
-            notes: run_notes(baseline, run, &removed)
-                .into_iter()
-                .map(|note| (None, note))
-                .collect(),
             removed,
             tolerance,
+            ..Comparison::default()
         };
         let mut matched = Vec::new();
         for scenario in &run.scenarios {
             let name = &scenario.row.scenario;
-            let Some(stored) = find(baseline, name) else {
-                comparison.note(
-                    name,
-                    "added: the baseline has no scenario of this name, so it is not compared",
-                );
-                continue;
-            };
-            let Selection {
-                figures,
-                mut notes,
-                is_partial,
-            } = common::select(&stored.row, &scenario.row, tolerance);
-            let is_run = |seed: u64| {
-                scenario
-                    .seeds
-                    .iter()
-                    .any(|(from, until)| (*from..*until).contains(&seed))
-            };
-            let dropped = stored
-                .failures
-                .iter()
-                .find(|failure| !is_run(failure.seed) && scenario.failures.is_empty());
-            notes.extend(
-                dropped.map(|failure| format!("seed {} failed in the baseline, and was not run", failure.seed)),
-            );
-            if is_partial || dropped.is_some() || run.lacks_shards() {
-                comparison.partial.insert(name.clone());
+            for (side, summary) in [("the baseline", baseline), ("this run", run)] {
+                if summary.lacks_shards() {
+                    let text = format!("{side} lacks some of its shards; run `trial merge` on all of them first");
+                    comparison.doubt(name, &text);
+                }
             }
-            if figures.is_empty() && notes.is_empty() {
-                notes.push("not compared: neither run has a figure, since no records were written".to_owned());
+            if let Some(stored) = find(baseline, name) {
+                matched.push(comparison.select(stored, scenario, baseline.build == run.build));
+            } else {
+                comparison.added.insert(name.clone());
+                comparison.note(name, "added: the baseline has no scenario of this name");
             }
-            for note in notes {
-                comparison.note(name, &note);
-            }
-            let samples = figures.iter().map(|figure| &figure.samples);
-            let edit = Edit::of(samples, is_same_scenario(stored, scenario), baseline.build == run.build);
-            matched.push((name, figures, edit));
         }
 
         // Bonferroni's correction, so that a large suite does not fail by chance.
-        let intervals: usize = matched.iter().map(|(_, figures, _)| figures.len()).sum();
+        let intervals: usize = matched.iter().map(|scenario| scenario.figures.len()).sum();
         let confidence = 1.0 - (0.04 / intervals as f64).min(0.01);
-        for (name, figures, edit) in matched {
-            comparison.judge(name, figures, &edit, confidence);
+        for scenario in matched {
+            comparison.judge(scenario, confidence);
         }
         comparison.rows.sort_by_key(|row| !row.verdict.is_worse());
+        // A removed scenario has no row in this run, so the rows of the others carry the note.
+        if !comparison.removed.is_empty() {
+            let names = comparison.removed.join(", ");
+            let note = format!("{names}: removed: only in the baseline");
+            comparison.notes.push((None, note));
+        }
+        if baseline.build != run.build && comparison.exit() == Exit::Violation {
+            let note = format!(
+                "the baseline is from another version of Trial ({}, now {}), which may itself cause differences",
+                baseline.build, run.build
+            );
+            comparison.notes.push((None, note));
+        }
         comparison
     }
 
     pub fn exit(&self) -> Exit {
         if self.rows.iter().any(|row| row.verdict.is_worse()) {
             Exit::Violation
-        } else if self.rows.iter().any(Row::is_judged) {
+        } else if self.rows.iter().any(|row| row.verdict.is_judged()) || !self.accepted.is_empty() {
             Exit::AsExpected
         } else {
             Exit::Inconclusive
@@ -114,52 +116,98 @@ impl Comparison {
         self.notes.push((Some(scenario.to_owned()), text.to_owned()));
     }
 
-    fn judge(&mut self, scenario: &str, figures: Vec<Common>, edit: &Edit, confidence: f64) {
-        let seeds = figures.iter().map(|figure| figure.samples.fewest_seeds()).min();
-        if let Some(seeds) = seeds.filter(|seeds| *seeds < MANY_SEEDS) {
-            let seeds = counted(seeds as u64, "seed");
-            self.note(
+    /// `text` names the edit that settles it.
+    fn doubt(&mut self, scenario: &str, text: &str) {
+        self.partial.insert(scenario.to_owned());
+        self.note(scenario, text);
+    }
+
+    fn select<'a>(&mut self, baseline: &ScenarioSummary, run: &'a ScenarioSummary, is_same_build: bool) -> Matched<'a> {
+        let name = &run.row.scenario;
+        let Selection {
+            figures,
+            mut doubts,
+            weakenings,
+            is_harder,
+        } = common::select(&baseline.row, &run.row, self.tolerance);
+        let is_run = |seed: u64| run.seeds.iter().any(|(from, until)| (*from..*until).contains(&seed));
+        let mut failed = baseline.failures.iter().map(|failure| failure.seed);
+        if let Some(seed) = failed.find(|seed| !is_run(*seed) && run.failures.is_empty()) {
+            doubts.push(format!("seed {seed} failed in the baseline; include it in `--seeds`"));
+        }
+        if !weakenings.is_empty() {
+            doubts.push(format!("the test is weaker: {}; {WAY_OUT}", weakenings.join("; ")));
+        }
+        if figures.is_empty() && doubts.is_empty() {
+            doubts.push("neither run has a figure, since no records were written; add a producer".to_owned());
+        }
+        for doubt in doubts {
+            self.doubt(name, &doubt);
+        }
+        let demands = run.row.demands.as_ref().zip(baseline.row.demands.as_ref());
+        if let Some(reason) = demands.and_then(|(now, before)| now.acceptance(before, !weakenings.is_empty())) {
+            self.accepted.insert(name.clone(), reason.clone());
+        }
+        let samples = figures.iter().map(|figure| &figure.samples);
+        Matched {
+            run,
+            edit: Edit::of(samples, is_same_scenario(baseline, run), is_same_build),
+            figures,
+            is_harder,
+            keeps_design: demands.is_some_and(|(now, before)| now.keeps_design_of(before)),
+            has_new_producer: Part::producers(&baseline.row, &run.row)
+                .iter()
+                .any(|part| part.is_added),
+        }
+    }
+
+    fn judge(&mut self, matched: Matched<'_>, confidence: f64) {
+        let Matched { run, figures, edit, .. } = matched;
+        let scenario = &run.row.scenario;
+        let is_only_harder = matched.is_harder && matched.keeps_design;
+        // A lower bound hides how much longer a recovery has become, but the records that wait for it show that it has.
+        let mut trials = run.row.details.figures.trials().iter();
+        let may_hide = trials.any(|trial| {
+            let mut samples = figures.iter().map(|figure| &figure.samples);
+            !trial.is_recovered()
+                && edit.may_have_changed(trial.seed)
+                && samples.any(|one| one.may_be_worse_in(trial.seed))
+        });
+        if let Some(advice) = run
+            .row
+            .details
+            .figures
+            .recovery_advice()
+            .filter(|_| may_hide && !is_only_harder)
+        {
+            self.doubt(
                 scenario,
-                &format!("with {seeds}, only large changes show; use `--seeds 0..20` for both runs"),
+                &format!("some seeds did not recover, and may be worse: {advice}"),
             );
         }
+        let mut is_worse = false;
         for figure in figures {
             let name = figure.quantity.name();
-            let mut is_new = false;
-            if let Some((before, after)) = figure.totals {
-                is_new = before.records == 0;
-                if !before.is_exact || !after.is_exact {
-                    self.note(scenario, &format!("{name} is only a lower bound in some seeds"));
+            let is_new = figure.totals.is_some_and(|(before, _)| before.records == 0);
+            let (difference, mut verdict) = figure.samples.judge(&edit, is_new, confidence);
+            // A new producer is more load, but it has its own settings, which may harm its records.
+            let is_of_new_producer = matched.has_new_producer
+                && matches!(figure.quantity.kind, Kind::Records(count) if records::is_of_topics(count));
+            let is_red = verdict.is_worse() || !verdict.is_judged();
+            match verdict {
+                _ if is_red && is_only_harder && !is_of_new_producer => verdict = Verdict::HarderTest,
+                Verdict::TooFewSeeds => {
+                    self.doubt(
+                        scenario,
+                        &format!("{name} may be worse, but the seeds are too few; {MORE_SEEDS}"),
+                    );
                 }
-            }
-            if figure.quantity.kind == Kind::NotRecovered && figure.quantity.part.is_none() {
-                self.note(
-                    scenario,
-                    "some seeds did not recover, so the recovery time is a lower bound",
-                );
-                // A lower bound can hide any increase, unless the whole trial is the same as before.
-                let mut seeds = figure.samples.after.iter();
-                if seeds.any(|(seed, not_recovered)| *not_recovered > 0.0 && edit.may_have_changed(*seed)) {
-                    self.partial.insert(scenario.to_owned());
+                Verdict::Unclear(seed) => {
+                    let text =
+                        format!("{name} is far beyond the baseline in seed {seed}, maybe by chance; {MORE_SEEDS}");
+                    self.doubt(scenario, &text);
                 }
-            }
-            let (difference, mut verdict) = figure.samples.judge(edit, is_new, confidence);
-            // However few the seeds, a harm that is gone is no worse.
-            if verdict == Verdict::TooFewSeeds && figure.totals.is_some_and(|(_, after)| after == Amount::exact(0)) {
-                verdict = Verdict::Better;
-            }
-            if verdict == Verdict::TooFewSeeds {
-                self.note(
-                    scenario,
-                    &format!("{name} has changed, but the seeds are too few to judge it"),
-                );
-            }
-            if let Verdict::Unclear(seed) = verdict {
-                let advice = "which may be chance; run more seeds, and the same in both runs";
-                self.note(
-                    scenario,
-                    &format!("{name} is far beyond the baseline in seed {seed}, {advice}"),
-                );
+                _ => is_worse |= verdict.is_worse(),
             }
             self.rows.push(Row {
                 scenario: scenario.to_owned(),
@@ -168,6 +216,10 @@ impl Comparison {
                 verdict,
                 totals: figure.totals,
             });
+        }
+        if is_worse && matched.is_harder && !is_only_harder {
+            let text = "it also has more faults or load, which may be the cause; store a baseline with those first";
+            self.note(scenario, text);
         }
     }
 }
@@ -179,10 +231,6 @@ impl Row {
         self.totals
             .is_some_and(|totals| self.verdict == Verdict::Better || is_gone(totals))
     }
-
-    pub fn is_judged(&self) -> bool {
-        !matches!(self.verdict, Verdict::TooFewSeeds | Verdict::Unclear(_))
-    }
 }
 
 fn is_same_scenario(baseline: &ScenarioSummary, run: &ScenarioSummary) -> bool {
@@ -191,25 +239,4 @@ fn is_same_scenario(baseline: &ScenarioSummary, run: &ScenarioSummary) -> bool {
 
 pub(super) fn find<'a>(summary: &'a RunSummary, name: &str) -> Option<&'a ScenarioSummary> {
     summary.scenarios.iter().find(|scenario| scenario.row.scenario == name)
-}
-
-/// What sets the two runs apart as a whole.
-fn run_notes(baseline: &RunSummary, run: &RunSummary, removed: &[String]) -> Vec<String> {
-    let mut notes = Vec::new();
-    if baseline.build != run.build {
-        notes.push(format!(
-            "the baseline is from another version of Trial ({}, now {}), which may itself cause differences",
-            baseline.build, run.build
-        ));
-    }
-    // A removed scenario has no row in this run, so the rows of the others carry the note.
-    if !removed.is_empty() {
-        notes.push(format!("{}: removed: only in the baseline", removed.join(", ")));
-    }
-    for (side, summary) in [("the baseline", baseline), ("this run", run)] {
-        if summary.lacks_shards() {
-            notes.push(format!("{side} lacks some of its shards"));
-        }
-    }
-    notes
 }

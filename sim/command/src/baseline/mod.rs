@@ -55,9 +55,10 @@ impl BaselineArgs {
         }
         summary.not_run.retain(|one| one.kind != Kind::Baseline);
         for name in &comparison.removed {
+            let reason = "only the baseline has this scenario; if that is intended, store the baseline again";
             summary
                 .not_run
-                .set(Requirement::open(Kind::Baseline, name).unknown("only the baseline has this scenario"));
+                .set(Requirement::open(Kind::Baseline, name).unknown(reason));
         }
         Some(comparison)
     }

@@ -1,4 +1,4 @@
-//! Matches the topics, or the groups, of two runs.
+//! Matches the topics, the groups or the producers of two runs.
 
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,11 +11,13 @@ pub(super) enum Side {
     Run,
 }
 
-/// A topic or group, by its name in each run. Several that were renamed at once form one part.
+/// A topic, a group or a producer, by its name in each run. Several that were renamed at once form one part.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Part {
     after: Vec<String>,
     before: Vec<String>,
+    /// Whether only this run has it.
+    pub is_added: bool,
 }
 
 impl Side {
@@ -42,6 +44,15 @@ impl Part {
             Some(BTreeSet::from_iter(topics.iter().filter(is_read)))
         });
         (topics, groups)
+    }
+
+    /// The clients that write. A run that does not name them has none.
+    pub fn producers(baseline: &SummaryRow, run: &SummaryRow) -> Vec<Part> {
+        let [before, after] = [baseline, run].map(|row| {
+            let trials = row.details.figures.trials().iter();
+            BTreeMap::from_iter(trials.flat_map(|trial| trial.producers.clone()))
+        });
+        Part::matched(&before, &after, |_, _| ())
     }
 
     /// Only names of the same `role` can stand for each other.
@@ -76,6 +87,7 @@ impl Part {
         }
         for name in unchanged {
             parts.push(Part {
+                is_added: !before.contains_key(&name),
                 before: vec![name.clone()],
                 after: vec![name],
             });
@@ -86,6 +98,11 @@ impl Part {
     /// Whether it stands for several, of which the worst hides the others.
     pub fn is_ambiguous(&self) -> bool {
         self.before.len() > 1 || self.after.len() > 1
+    }
+
+    /// Its old name and its new one, if it stands for one.
+    pub fn renaming(&self) -> Option<(&str, &str)> {
+        (!self.is_ambiguous()).then(|| (self.before[0].as_str(), self.after[0].as_str()))
     }
 
     pub fn names(&self, side: Side) -> &[String] {

@@ -38,6 +38,8 @@ pub(super) enum Kind {
     Delay(Percentile),
     /// Of a topic.
     Publish(Percentile),
+    /// The same of a producer, which the other producers of its topic would hide.
+    Producer(Percentile),
     Measure {
         name: String,
         is_time: bool,
@@ -79,9 +81,19 @@ impl Quantity {
         let faults = entries.iter().copied().flatten().filter(|_| entries.len() > 1);
         let faults = Vec::from_iter(faults.cloned().map(Kind::FaultRecovery));
         kinds.extend(faults.clone());
+        let (mut topics, mut groups) = Part::all(baseline, run);
+        let has_several = topics.len() > 1 || groups.len() > 1;
+        let has_several_groups = groups.len() > 1;
+        // A new topic or group has nothing to be compared with, and would count in the scenario's totals. A summary from
+        // before 0.10.0 names none.
+        let has_added = !baseline.details.account.is_empty() && topics.iter().chain(&groups).any(|part| part.is_added);
+        if has_added {
+            kinds.retain(|kind| matches!(kind, Kind::Measure { name, .. } if !name.contains("()")));
+            topics.retain(|part| !part.is_added);
+            groups.retain(|part| !part.is_added);
+        }
         let mut all = BTreeSet::from_iter(kinds.into_iter().map(|kind| Quantity { kind, part: None }));
 
-        let (topics, groups) = Part::all(baseline, run);
         let of_each = |kind: Kind, parts: &[Part]| {
             Vec::from_iter(parts.iter().map(|part| Quantity {
                 kind: kind.clone(),
@@ -89,7 +101,7 @@ impl Quantity {
             }))
         };
         // The figures of a single topic and group are those of the scenario.
-        if topics.len() > 1 || groups.len() > 1 {
+        if has_several || has_added {
             all.extend(of_each(Kind::Outage, &topics));
             all.extend(of_each(Kind::Figure(Figure::PeakLag), &groups));
             all.extend(of_each(Kind::Figure(Figure::Recovery), &groups));
@@ -98,11 +110,16 @@ impl Quantity {
             all.extend(of_each(Kind::Delay(Percentile::P99), &groups));
             all.extend(of_each(Kind::Publish(Percentile::P99), &topics));
         }
-        for fault in faults.into_iter().filter(|_| groups.len() > 1) {
+        for fault in faults.into_iter().filter(|_| has_several_groups || has_added) {
             all.extend(of_each(fault, &groups));
         }
         all.extend(of_each(Kind::Delay(Percentile::P50), &groups));
         all.extend(of_each(Kind::Publish(Percentile::P50), &topics));
+        let producers = Part::producers(baseline, run);
+        if producers.len() > 1 {
+            all.extend(of_each(Kind::Producer(Percentile::P50), &producers));
+            all.extend(of_each(Kind::Producer(Percentile::P99), &producers));
+        }
         for &count in Count::ANOMALIES.iter().chain(Count::UNPROCESSED) {
             let parts = if records::is_of_topics(count) { &topics } else { &groups };
             all.extend(of_each(Kind::Records(count), parts));
@@ -150,14 +167,15 @@ impl Quantity {
             Kind::FaultRecovery(fault) => &format!("recovery from {fault}"),
             Kind::Delay(Percentile::P50) => "delay p50",
             Kind::Delay(Percentile::P99) => "delay p99",
-            Kind::Publish(Percentile::P50) => "publish p50",
-            Kind::Publish(Percentile::P99) => "publish p99",
+            Kind::Publish(Percentile::P50) | Kind::Producer(Percentile::P50) => "publish p50",
+            Kind::Publish(Percentile::P99) | Kind::Producer(Percentile::P99) => "publish p99",
             Kind::Outage => "longest outage",
             Kind::NotRecovered => "not recovered",
             Kind::Latency(span) => &format!("{} p99", span.name()),
             Kind::Measure { name, .. } => name,
         };
         match &self.part {
+            Some(part) if matches!(self.kind, Kind::Producer(_)) => format!("{kind} of {part}"),
             Some(part) => format!("{kind} in {part}"),
             None => kind.to_owned(),
         }
@@ -208,11 +226,11 @@ impl Kind {
             Kind::Latency(span) => trial.p99_ms.get(span).copied(),
             Kind::Measure { name, .. } => trial.measures.get(name).map(|measure| measure.value),
             Kind::FaultRecovery(entry) => longest_recovery(trial, entry, |recovery| recovery.seconds),
-            Kind::Records(_) | Kind::Delay(_) | Kind::Publish(_) => None,
+            Kind::Records(_) | Kind::Delay(_) | Kind::Publish(_) | Kind::Producer(_) => None,
         }
     }
 
-    /// `name` is that of a topic or of a group.
+    /// `name` is that of a topic, a group or a producer.
     fn of_part(&self, trial: &Figures, name: &str) -> Option<f64> {
         match self {
             Kind::Records(count) => {
@@ -230,6 +248,7 @@ impl Kind {
             .filter(|_| trial.groups.contains_key(name)),
             Kind::Delay(percentile) => Some(percentile.of(trial.groups.get(name)?.delay?)),
             Kind::Publish(percentile) => Some(percentile.of(trial.topics.get(name)?.publish?)),
+            Kind::Producer(percentile) => Some(percentile.of(*trial.producers.get(name)?)),
             Kind::NotRecovered => Some(f64::from(!trial.groups.get(name)?.is_recovered)),
             _ => None,
         }
@@ -255,9 +274,11 @@ impl Kind {
             Kind::Figure(Figure::PeakLag) => (1.0, 10.0, Outlier::IfPaired),
             Kind::Figure(Figure::Recovery) | Kind::FaultRecovery(_) => (0.25, 2.0, Outlier::IfPaired),
             Kind::Outage => (0.25, 1.0, Outlier::IfPaired),
-            Kind::Latency(_) | Kind::Delay(_) | Kind::Publish(_) | Kind::Measure { is_time: true, .. } => {
-                (1.0, 5.0, Outlier::Ignored)
-            }
+            Kind::Latency(_)
+            | Kind::Delay(_)
+            | Kind::Publish(_)
+            | Kind::Producer(_)
+            | Kind::Measure { is_time: true, .. } => (1.0, 5.0, Outlier::Ignored),
             Kind::Measure { .. } => (1e-6, 5.0, Outlier::Ignored),
             Kind::NotRecovered | Kind::Writes | Kind::Figure(_) => (1e-6, 0.5, Outlier::Ignored),
         };
@@ -281,7 +302,11 @@ impl Kind {
             Kind::Outage | Kind::FaultRecovery(_) => Figure::Recovery.show(value),
             Kind::Records(_) => Figure::PeakLag.show(value),
             Kind::NotRecovered => format!("{:.0} %", value * 100.0),
-            Kind::Latency(_) | Kind::Delay(_) | Kind::Publish(_) | Kind::Measure { is_time: true, .. } => time(value),
+            Kind::Latency(_)
+            | Kind::Delay(_)
+            | Kind::Publish(_)
+            | Kind::Producer(_)
+            | Kind::Measure { is_time: true, .. } => time(value),
             Kind::Measure { .. } => decimal(value),
         }
     }

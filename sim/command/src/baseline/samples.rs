@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::difference::{Difference, MIN_SEEDS, mean, paired_noise, pooled_noise};
 
 /// With fewer seeds than this, small whole numbers often all differ by the same amount, which looks like certainty.
-pub const MANY_SEEDS: usize = 5;
+const MANY_SEEDS: usize = 5;
 /// A large change is more than this factor.
 const LARGE: f64 = 1.5;
 /// Few figures are noisy enough to change that much by chance, so this needs no correction for their number.
@@ -83,11 +83,17 @@ pub enum Verdict {
     WorseIn(Pair),
     /// This seed is far beyond the baseline, which may be chance.
     Unclear(u64),
+    /// It has changed for the worse, but only the test can be the cause, since the design is the same.
+    HarderTest,
 }
 
 impl Verdict {
     pub fn is_worse(self) -> bool {
         matches!(self, Verdict::Worse | Verdict::MuchWorse | Verdict::WorseIn(_))
+    }
+
+    pub fn is_judged(self) -> bool {
+        !matches!(self, Verdict::TooFewSeeds | Verdict::Unclear(_))
     }
 }
 
@@ -126,7 +132,7 @@ impl Edit {
 }
 
 impl Samples {
-    pub fn fewest_seeds(&self) -> usize {
+    fn fewest_seeds(&self) -> usize {
         self.before.len().min(self.after.len())
     }
 
@@ -156,6 +162,16 @@ impl Samples {
             (None, None) => by_means,
         };
         (difference, verdict)
+    }
+
+    /// Whether this seed is worse than in the baseline by more than chance would often give, or the baseline lacks it.
+    pub fn may_be_worse_in(&self, seed: u64) -> bool {
+        let Scale { tolerance, slack, .. } = self.scale;
+        let sign = if self.scale.is_higher_better { -1.0 } else { 1.0 };
+        match (self.before.get(&seed), self.after.get(&seed)) {
+            (Some(before), Some(after)) => sign * (after - before) > (tolerance * before).max(slack),
+            (before, after) => before.is_none() && after.is_some(),
+        }
     }
 
     fn pairs(&self) -> impl Iterator<Item = Pair> {
@@ -192,8 +208,8 @@ impl Samples {
         match difference.noise {
             Some(noise) if size <= noise => Verdict::WithinNoise,
             _ if is_tolerated => Verdict::WithinTolerance,
+            _ if (difference.change() > 0.0) == scale.is_higher_better => Verdict::Better,
             None => Verdict::TooFewSeeds,
-            Some(_) if (difference.change() > 0.0) == scale.is_higher_better => Verdict::Better,
             Some(_) if seeds < MANY_SEEDS && size <= scale.slack => Verdict::TooFewSeeds,
             Some(_) => Verdict::Worse,
         }

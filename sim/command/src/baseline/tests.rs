@@ -1,7 +1,8 @@
 //! Compares made-up runs, so no trial is needed.
 
+use reports::demands::Demands;
 use reports::figures::Figures;
-use reports::requirements::{NEMESIS, Status, SubjectResult};
+use reports::requirements::Status;
 use reports::summary::SummaryRow;
 use serde_json::{Value, json};
 
@@ -23,8 +24,9 @@ fn usual() -> Value {
     })
 }
 
-fn run(seeds: u64, figures: &Value, limits: &[Kind]) -> RunSummary {
+fn run(seeds: u64, figures: &Value) -> RunSummary {
     let mut row = SummaryRow::new("shop");
+    row.demands = Some(Demands::default());
     let trials = (0..seeds).map(|seed| {
         let mut trial = figures.clone();
         trial["seed"] = seed.into();
@@ -34,9 +36,6 @@ fn run(seeds: u64, figures: &Value, limits: &[Kind]) -> RunSummary {
     let lost = figures["anomalies"]["lost"]["orders"].as_u64().unwrap() * seeds;
     let counts = json!({ "topics": { "orders": { "lost": lost } }, "groups": { "billing": {}, "archive": {} } });
     row.details.account = serde_json::from_value(counts).unwrap();
-    for kind in limits {
-        row.details.requirements.set(Requirement::open(*kind, "skipped").met());
-    }
     let key = format!("{figures}");
     let scenario = json!({ "key": key, "file": "", "seeds": [[0, seeds]], "row": row, "failures": [] });
     serde_json::from_value(json!({ "schema_version": 1, "build": "", "scenarios": [scenario] })).unwrap()
@@ -81,57 +80,34 @@ fn a_larger_fault_or_group_hides_nothing() {
         ("/groups/billing/delay/p99_ms", 90_000.0, "delay p99 in billing is"),
         ("/topics/orders/publish/p50_ms", 900.0, "publish p50 in orders is"),
     ] {
-        let result = result(&judged(
-            run(5, &usual(), &[]),
-            run(5, &edited(pointer, value.into()), &[]),
-        ));
+        let result = result(&judged(run(5, &usual()), run(5, &edited(pointer, value.into()))));
         assert_eq!(result.status, Status::Missed, "{pointer}");
         assert!(result.reason.starts_with(figure), "{result}");
     }
 }
 
 #[test]
-fn what_was_not_compared_is_not_checked() {
-    let slower = edited("/topics/orders/publish/p50_ms", 900.0.into());
-    let one_fault = edited("/recoveries", json!([usual()["recoveries"][0]]));
-    for (change, seeds, figures, limits, expected) in [
-        ("none", 5, usual(), &[Kind::Forbid][..], Status::Met),
-        ("none, in one seed", 1, usual(), &[Kind::Forbid], Status::Met),
-        ("another spelling", 5, usual(), &[Kind::AtMost], Status::Met),
-        ("a bound has gone", 5, usual(), &[], Status::NotChecked),
-        ("a fault has gone", 5, one_fault, &[Kind::Forbid], Status::NotChecked),
-        ("too few seeds", 1, slower, &[Kind::Forbid], Status::NotChecked),
-    ] {
-        let result = result(&judged(
-            run(seeds, &usual(), &[Kind::Forbid]),
-            run(seeds, &figures, limits),
-        ));
-        assert_eq!(result.status, expected, "{change}: {result}");
+fn too_few_seeds_leave_a_doubt_only_about_a_figure_that_rose() {
+    for (p50_ms, expected) in [(7.0, Status::Met), (2.0, Status::Met), (900.0, Status::NotChecked)] {
+        let figures = edited("/topics/orders/publish/p50_ms", p50_ms.into());
+        let result = result(&judged(run(1, &usual()), run(1, &figures)));
+        assert_eq!(result.status, expected, "{result}");
     }
 }
 
 #[test]
-fn a_requirement_that_was_loosened_is_not_checked() {
-    let with = |kind: Kind, name: &str, limit: u64, fault_kinds: &[&str]| {
-        let mut requirement = Requirement::open(kind, name).met();
-        requirement.limit = limit;
-        requirement.subjects.push(SubjectResult::default());
-        requirement.fault_kinds = fault_kinds.iter().map(|kind| (*kind).to_owned()).collect();
-        let mut run = run(5, &usual(), &[]);
-        run.scenarios[0].row.details.requirements.set(requirement);
+fn a_lower_bound_of_recovery_is_a_doubt_only_in_a_seed_that_got_worse() {
+    let unfinished = |p99_ms: f64| {
+        let mut run = run(5, &edited("/recoveries/0/recovered", false.into()));
+        let figures = &mut run.scenarios[0].row.details.figures;
+        let mut trials = serde_json::to_value(&*figures).unwrap();
+        trials[2]["groups"]["billing"]["delay"]["p99_ms"] = p99_ms.into();
+        *figures = serde_json::from_value(trials).unwrap();
         run
     };
-    let limit = |kind, limit| with(kind, "repeated", limit, &[]);
-    let nemesis = |kinds| with(Kind::Fault, NEMESIS, 0, kinds);
-    for (strict, loose) in [
-        (limit(Kind::Forbid, 0), limit(Kind::AtMost, 1)),
-        (limit(Kind::AtMost, 0), limit(Kind::AtMost, 900)),
-        (limit(Kind::AtLeast, 500), limit(Kind::AtLeast, 1)),
-        (nemesis(&["kill", "slow_disk"]), nemesis(&["slow_disk"])),
-    ] {
-        let loosened = result(&judged(strict.clone(), loose.clone()));
-        assert_eq!(loosened.status, Status::NotChecked, "{loosened}");
-        assert_eq!(result(&judged(loose, strict)).status, Status::Met, "{loosened}");
+    for (p99_ms, expected) in [(50_000.0, Status::Met), (70_000.0, Status::NotChecked)] {
+        let result = result(&judged(unfinished(60_000.0), unfinished(p99_ms)));
+        assert_eq!(result.status, expected, "{result}");
     }
 }
 
@@ -140,7 +116,7 @@ fn renamed_groups_are_paired_by_their_topics() {
     let with = |inputs: [&str; 2], p50_ms: f64, names: [&str; 2]| {
         let mut figures = edited("/groups/billing/delay/p50_ms", p50_ms.into());
         figures["inputs"] = json!({ "billing": [inputs[0]], "archive": [inputs[1]] });
-        let mut summary = serde_json::to_value(run(5, &figures, &[])).unwrap().to_string();
+        let mut summary = serde_json::to_value(run(5, &figures)).unwrap().to_string();
         summary = summary.replace("\"billing\"", &format!("{:?}", names[0]));
         summary = summary.replace("\"archive\"", &format!("{:?}", names[1]));
         serde_json::from_str::<RunSummary>(&summary).unwrap()
@@ -160,13 +136,15 @@ fn renamed_groups_are_paired_by_their_topics() {
 
 #[test]
 fn a_scenario_that_has_gone_is_not_checked() {
-    let mut baseline = run(5, &usual(), &[]);
+    let mut baseline = run(5, &usual());
     baseline.scenarios.push(baseline.scenarios[0].clone());
     baseline.scenarios[1].row.scenario = "crash".to_owned();
-    let run = judged(baseline, run(5, &usual(), &[]));
+    let run = judged(baseline, run(5, &usual()));
     assert_eq!(
         run.requirements().not_checked_lines(),
-        ["not checked: baseline crash: only the baseline has this scenario"]
+        [
+            "not checked: baseline crash: only the baseline has this scenario; if that is intended, store the baseline again"
+        ]
     );
 }
 
@@ -174,7 +152,7 @@ fn a_scenario_that_has_gone_is_not_checked() {
 fn the_fix_of_a_loss_is_named_beside_its_price() {
     let lossy = edited("/anomalies/lost/orders", 240.into());
     let slower = edited("/topics/orders/publish/p50_ms", 90.0.into());
-    let result = result(&judged(run(5, &lossy, &[]), run(5, &slower, &[])));
+    let result = result(&judged(run(5, &lossy), run(5, &slower)));
     let (gained, cost) = result.reason.split_once("; cost: ").unwrap();
     assert!(
         gained.starts_with("gained: lost in orders is 0, against 1,200"),

@@ -49,9 +49,11 @@ impl Comparison {
     pub(super) fn verdict(&self, is_meant: impl Fn(&str) -> bool) -> BaselineVerdict {
         let mut verdict = BaselineVerdict::default();
         verdict.is_partial = self.partial.iter().any(|name| is_meant(name));
+        verdict.is_added = self.added.iter().any(|name| is_meant(name));
+        let mut accepted = self.accepted.iter().filter(|(name, _)| is_meant(name));
+        verdict.accepted = accepted.next().map(|(_, reason)| reason.clone());
         for row in self.rows.iter().filter(|row| is_meant(&row.scenario)) {
-            verdict.judged += u64::from(row.is_judged());
-            verdict.is_partial |= !row.is_judged();
+            verdict.judged += u64::from(row.verdict.is_judged());
             verdict.gained.extend(row.is_gain().then(|| row.sentence()));
             verdict.worse.extend(row.verdict.is_worse().then(|| row.sentence()));
             verdict.changes.push(row.change());
@@ -65,13 +67,15 @@ impl Comparison {
     }
 
     fn headline(&self) -> String {
-        format!("against the baseline: {}", self.verdict(|_| true).headline())
+        let all = self.verdict(|name| !self.added.contains(name));
+        format!("against the baseline: {}", all.headline())
     }
 
     fn note_lines(&self) -> impl Iterator<Item = String> {
-        self.notes.iter().map(|(scenario, text)| match scenario {
-            Some(scenario) => format!("{scenario}: {text}"),
-            None => text.clone(),
+        self.notes.iter().filter_map(|(scenario, text)| match scenario {
+            Some(scenario) if self.accepted.contains_key(scenario) => None,
+            Some(scenario) => Some(format!("{scenario}: {text}")),
+            None => Some(text.clone()),
         })
     }
 
@@ -134,6 +138,7 @@ impl Row {
             Verdict::WithinNoise => "within noise",
             Verdict::WithinTolerance => "within tolerance",
             Verdict::Better => "better",
+            Verdict::HarderTest => "harder test",
             Verdict::Worse | Verdict::MuchWorse | Verdict::WorseIn(_) => "worse",
         };
         change.verdict = verdict.to_owned();

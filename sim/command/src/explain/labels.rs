@@ -256,6 +256,11 @@ const LABELS: &[(&str, &str, &str)] = &[
         "baselines",
     ),
     (
+        "harder test",
+        "A figure is worse than the baseline, but only faults or load were added. The run does not fail.",
+        "baselines",
+    ),
+    (
         "worse",
         "A figure is worse than the baseline, beyond noise and `--tolerance`. The run fails.",
         "baselines",

@@ -8,6 +8,7 @@ use reports::requirements::{Kind, Listing, Requirement};
 use reports::run::grid::Grid;
 use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
 use sim_engine::runner::Outcome;
+use sim_engine::sweep::demands;
 use sim_engine::sweep::engine::Swept;
 use sim_engine::sweep::executor::Trouble;
 use sim_engine::sweep::failures::Failures;
@@ -242,7 +243,10 @@ impl Run<'_> {
                 seeds: vec![(seeds.start, seeds.start + tally.trials)],
                 ..summarize(&loaded.scenario, &self.notes[index], tally, is_complete, replay)
             };
-            if !self.executor.runs_programs() {
+            let demands = summary.row.demands.insert(demands::of(&loaded.scenario));
+            if self.executor.runs_programs() {
+                demands.design.clear();
+            } else {
                 summary.row.fingerprint = Some(identity::scenario_fingerprint(loaded));
             }
             if let Some((cell, _)) = plan.cells.get(&loaded.scenario.name) {

@@ -8,6 +8,7 @@ fn drill(kind: Kind, harms: &[Harm], cures: &[Cure]) -> Results {
     row.cells[0].set_weaknesses(cures);
     Results {
         rows: vec![row],
+        demands: Some(demands::Demands::default()),
         ..Results::default()
     }
 }
@@ -251,18 +252,4 @@ fn a_known_miss_covers_only_its_own_subject() {
     let mut baseline = released(baseline);
     baseline.rows[0].cells[0].subject = Subject::Cluster;
     assert_eq!(compared(with(&["group billing"]), &baseline), "not checked");
-}
-
-#[test]
-fn a_limit_that_has_gone_is_not_checked() {
-    let with = |kind: Option<requirements::Kind>| {
-        let mut results = crash(&[], &[]);
-        if let Some(kind) = kind {
-            results.requirements.set(Requirement::open(kind, "failed").met());
-        }
-        results
-    };
-    let baseline = with(Some(requirements::Kind::Forbid));
-    assert_eq!(compared(with(Some(requirements::Kind::AtMost)), &baseline), "pass");
-    assert_eq!(compared(with(None), &baseline), "not checked");
 }

@@ -19,8 +19,8 @@ pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
         let mut status = match failure(results, row) {
             Some(message) => unsuccessful(&message),
             // A severe failure that does harm neither fails the drill nor counts as survived.
-            None if (row.kind.is_severe() || row.is_beyond_baseline)
-                && (!lines.is_empty() || row.inconclusive.is_some()) =>
+            None if (row.kind.is_severe() || row.is_beyond_baseline) && !lines.is_empty()
+                || row.inconclusive.is_some() =>
             {
                 TestCaseStatus::skipped()
             }
@@ -43,13 +43,6 @@ pub fn junit(results: &Results, folder: &Path) -> io::Result<String> {
     }
     if results.missing_rows() > 0 {
         suite.add_test_case(TestCase::new("all shards", unsuccessful("shards are missing")));
-    }
-    if let Some(assumed) = words::assumed_clients(results) {
-        let mut status = TestCaseStatus::skipped();
-        status.set_message(printable(&assumed));
-        let mut case = TestCase::new("the real clients", status);
-        case.set_classname(printable(&results.file));
-        suite.add_test_case(case);
     }
     junit_of_suites([suite]).map_err(io::Error::other)
 }
@@ -76,8 +69,7 @@ pub fn annotations(results: &Results) -> String {
 fn failure(results: &Results, row: &Row) -> Option<String> {
     let failing = Vec::from_iter(row.cells.iter().filter(|cell| results.is_failing(row, cell)));
     match &failing[..] {
-        [] if row.kind.is_severe() || row.is_beyond_baseline => None,
-        [] => Some(format!("inconclusive: {}", row.inconclusive.as_ref()?)),
+        [] => Some(format!("inconclusive: {}", results.doubt(row)?)),
         [cell] => Some(words::cell(cell)),
         [cell, others @ ..] => Some(format!(
             "{}; also {}",

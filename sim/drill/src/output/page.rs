@@ -162,9 +162,6 @@ fn notes(results: &Results) -> String {
     for (label, remark) in remarks {
         html += &format!("<p class=\"note\"><b>{label}:</b> {}</p>\n", xml(&remark));
     }
-    if let Some(assumed) = words::assumed_clients(results) {
-        html += &format!("<p class=\"note\"><b>This result</b> {}.</p>\n", xml(&assumed));
-    }
     html
 }
 

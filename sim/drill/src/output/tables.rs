@@ -11,13 +11,14 @@ use super::words;
 use crate::kind::Kind;
 use crate::results::{Cell, Figures, Harm, Load, Results, Row, Subject};
 
-const HEAD: [&str; 9] = [
+const HEAD: [&str; 10] = [
     "failure",
     "who",
     "result",
     "lost",
     "duplicated",
     "reordered",
+    "failed",
     "unavailable",
     "peak lag",
     "recovery",
@@ -108,7 +109,12 @@ fn table<'a>(
     lines: impl Iterator<Item = Line<'a>>,
     is_verbose: bool,
 ) -> Table {
-    let mut table = Table::new(HEAD, 3);
+    // Few drills have failed sends, and the table is wide.
+    let has_failed_sends = results
+        .cells()
+        .any(|(row, cell)| !row.kind.is_severe() && cell.has(Harm::FailedSends));
+    let is_shown = |head: &&str| has_failed_sends || *head != "failed";
+    let mut table = Table::new(HEAD.into_iter().filter(is_shown), 3);
     for line in lines {
         let (row, cell) = line[0];
         let mut rows = Vec::from_iter(line.iter().map(|(row, _)| *row));
@@ -145,13 +151,14 @@ fn table<'a>(
             table::Cell::new(result).bad_if(results.is_failing(row, cell)),
         ];
         texts.extend(figures(&line).map(|text| table::Cell::new(text.as_deref().unwrap_or("-"))));
-        table.rows.push(texts);
+        let shown = texts.into_iter().zip(HEAD).filter(|(_, head)| is_shown(head));
+        table.rows.push(shown.map(|(text, _)| text).collect());
     }
     table
 }
 
 /// The worst of each figure in a line.
-fn figures(line: &Line<'_>) -> [Option<String>; 6] {
+fn figures(line: &Line<'_>) -> [Option<String>; 7] {
     let counted = line.iter().filter(|(_, cell)| cell.subject != Subject::Cluster);
     let Some(worst) = counted.map(|(_, cell)| cell.figures).reduce(Figures::worst) else {
         return Default::default();
@@ -163,6 +170,7 @@ fn figures(line: &Line<'_>) -> [Option<String>; 6] {
         count(worst.lost),
         count(worst.duplicated),
         count(worst.reordered),
+        count(worst.failed),
         if is_lasting {
             Some("until back".to_owned())
         } else {

@@ -41,6 +41,9 @@ fn details(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<Str
     for (line, heading) in headings.into_iter().rev() {
         lines.insert(line, format!("{heading}:"));
     }
+    if !is_verbose && table.rows.iter().any(|row| row[0].text.ends_with('*')) {
+        lines.push("* under a probing load".to_owned());
+    }
     lines.push(String::new());
     let width = if is_verbose { usize::MAX } else { NAMES };
     for (number, weakness) in (1..).zip(all) {
@@ -54,7 +57,9 @@ fn details(results: &Results, all: &[Weakness<'_>], is_verbose: bool) -> Vec<Str
         lines.push("note: there is more; `--verbose` prints it all".to_owned());
     }
     for (label, remark) in words::remarks(results) {
-        lines.extend(wrapped(&format!("{label}: {remark}")));
+        if is_verbose || !words::BACKGROUND.contains(&label) {
+            lines.extend(wrapped(&format!("{label}: {remark}")));
+        }
     }
     lines
 }
@@ -151,9 +156,10 @@ fn items(results: &Results, all: &[Weakness<'_>], has_figures: bool) -> Vec<Item
     for (label, remark) in words::remarks(results) {
         let (rank, noun) = match label {
             "incomplete" | "inconclusive" | "missed" | "new" => (1, "remark"),
-            "not checked" => (3, "unchecked item"),
+            // Without a failure, they are why the drill does not pass.
+            "not checked" => (if results.has_failed() { 3 } else { 1 }, "unchecked item"),
             "risk" => (4, "risk"),
-            "restart" => (5, ""),
+            "restart" | "hint" => (5, ""),
             _ => continue,
         };
         add(rank, noun, format!("{label}: {remark}"));
@@ -206,9 +212,6 @@ pub fn markdown(results: &Results) -> String {
     }
     for (label, remark) in words::remarks(results) {
         text += &format!("\n**{label}:** {}\n", escape::markdown(&remark));
-    }
-    if let Some(assumed) = words::assumed_clients(results) {
-        text += &format!("\n**This result** {}.\n", escape::markdown(&assumed));
     }
     text
 }

@@ -3,20 +3,30 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use reports::account::Amount;
 use reports::escape::shell_word;
 use reports::numbers::{counted, thousands};
-use reports::requirements::Requirement;
+use reports::requirements::{self, Requirement, Status};
+use sim_scenario::toml_file::writer::text;
 
+use crate::assumed::losses;
 use crate::kind::Kind;
-use crate::results::{Cell, Figures, Harm, Load, Present, Results, Row, Subject, WeakerDefaults};
+use crate::results::{Cell, Figures, Harm, Load, Present, Results, Row, Subject};
 
 pub(super) const INCURABLE: &str = "What no setting cures, which does not fail a drill";
 pub(super) const SEVERE: &str = "Double failures and worse, which do not fail a drill";
 
 /// `failed: audit, payments did not survive every single failure`
 pub(super) fn headline(results: &Results) -> String {
-    let [risks, assumes] = [risks(results), assumes(results)].map(|text| text.map(|text| format!("; {text}")));
-    statement(results) + &results.listing().caveat() + &risks.unwrap_or_default() + &assumes.unwrap_or_default()
+    let listing = results.listing();
+    let is_open = listing.count(Status::NotChecked) > 0 && !results.has_failed() && !results.is_inconclusive();
+    let verdict = if is_open {
+        "inconclusive".to_owned()
+    } else {
+        statement(results)
+    };
+    let caveats = caveats(results).map(|text| format!("; {text}"));
+    verdict + &listing.caveat() + &caveats.unwrap_or_default()
 }
 
 /// What the drill showed: `passed: no loss and no lasting outage in 5 single failures`
@@ -55,15 +65,43 @@ pub fn statement(results: &Results) -> String {
     }
 }
 
-fn risks(results: &Results) -> Option<String> {
-    (!results.risks.is_empty()).then(|| counted(results.risks.len() as u64, "risk"))
-}
-
-/// What the last line adds to the verdict: `3 risks; assumes Java producers; …`
+/// What the last line adds to the verdict: `up to 55 sends failed in orders; 3 risks; assumes Java producers`
 #[must_use]
 pub fn caveats(results: &Results) -> Option<String> {
-    let parts = risks(results).into_iter().chain(assumed_clients(results));
-    parts.reduce(|risks, clients| format!("{risks}; {clients}"))
+    let accepted = results.listing().count(Status::Accepted);
+    let mut parts = tolerated_harms(results);
+    parts.extend((accepted > 0).then(|| counted(accepted, "requirement") + " accepted"));
+    parts.extend((!results.risks.is_empty()).then(|| counted(results.risks.len() as u64, "risk")));
+    parts.extend(assumes(results));
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+/// A harm, the noun and the verb for its records, and their number.
+type HarmCount = (Harm, &'static str, &'static str, fn(&Figures) -> Amount);
+
+/// The most records that a single failure harmed in each way, in a drill that did not fail.
+fn tolerated_harms(results: &Results) -> Vec<String> {
+    let counts: [HarmCount; 4] = [
+        (Harm::Loss, "record", "lost", |figures| figures.lost),
+        (Harm::Disorder, "record", "duplicated", |figures| figures.duplicated),
+        (Harm::Disorder, "record", "reordered", |figures| figures.reordered),
+        (Harm::FailedSends, "send", "failed", |figures| figures.failed),
+    ];
+    let describe = |(harm, noun, verb, count): HarmCount| {
+        let cells = results
+            .cells()
+            .filter(|(row, cell)| !row.kind.is_severe() && cell.has(harm));
+        let cells = Vec::from_iter(
+            cells
+                .map(|(_, cell)| cell)
+                .filter(|cell| count(&cell.figures).records > 0),
+        );
+        let most = counted(cells.iter().map(|cell| count(&cell.figures).records).max()?, noun);
+        let subjects = BTreeSet::from_iter(cells.iter().map(|cell| &cell.subject));
+        Some(format!("up to {most} {verb} in {}", names(subjects, 30)))
+    };
+    let tolerated = counts.into_iter().filter(|_| !results.has_failed());
+    tolerated.filter_map(describe).collect()
 }
 
 /// `assumes Java producers, and Java consumers in billing`
@@ -90,29 +128,13 @@ fn assumes(results: &Results) -> Option<String> {
     (!clients.is_empty()).then(|| format!("assumes {}", clients.join(", and ")))
 }
 
-/// `assumes Java producers; when broker 1 crashes, producers with sarama's defaults lose 17 records, and …`
-pub(super) fn assumed_clients(results: &Results) -> Option<String> {
-    let mut text = assumes(results)?;
-    for row in results.rows.iter().filter(|row| !row.weaker_defaults.is_empty()) {
-        let losses = row
-            .weaker_defaults
-            .iter()
-            .map(|WeakerDefaults { library, lost, .. }| match lost {
-                Some(lost) => format!("with {library}'s defaults lose {}", counted(*lost, "record")),
-                None => format!("with {library}'s defaults had no verdict"),
-            });
-        text += &format!(
-            "; when {}, producers {}",
-            row.title(),
-            Vec::from_iter(losses).join(", and ")
-        );
-    }
-    Some(text)
-}
-
 /// The requirements that were not checked, and that no row shows as inconclusive.
 pub(super) fn without_row(results: &Results) -> impl Iterator<Item = &Requirement> {
-    let not_checked = results.requirements.not_checked();
+    let is_shard = results.shard.is_some_and(|(_, shards)| shards > 1);
+    let not_checked = results
+        .requirements
+        .not_checked()
+        .filter(move |one| !(is_shard && one.is_idle));
     not_checked.filter(|one| {
         results
             .rows
@@ -121,7 +143,10 @@ pub(super) fn without_row(results: &Results) -> impl Iterator<Item = &Requiremen
     })
 }
 
-/// What the reader must know to trust the result, each with its label.
+/// The labels of the remarks that question no requirement. The terminal shows them only with `--verbose`.
+pub(super) const BACKGROUND: [&str; 2] = ["note", "assumed"];
+
+/// What the table does not say, each with its label.
 pub(super) fn remarks(results: &Results) -> Vec<(&'static str, String)> {
     let mut remarks = Vec::from_iter(restartable(&results.present).map(|text| ("restart", text)));
     remarks.extend(results.risks.iter().map(|risk| ("risk", risk.clone())));
@@ -144,7 +169,8 @@ pub(super) fn remarks(results: &Results) -> Vec<(&'static str, String)> {
     }
     for row in &results.rows {
         if let Some(reason) = &row.inconclusive {
-            remarks.push(("inconclusive", format!("when {}, {reason}", row.title())));
+            let label = results.doubt(row).map_or("note", |_| "inconclusive");
+            remarks.push((label, format!("when {}, {reason}", row.title())));
         }
     }
     for requirement in without_row(results) {
@@ -153,9 +179,9 @@ pub(super) fn remarks(results: &Results) -> Vec<(&'static str, String)> {
             format!("{}: {}", requirement.title(), requirement.reason),
         ));
     }
-    if results.present.is_partial {
-        let way_out = "once you have checked what the import left out, remove it from `described.not_checked`";
-        remarks.push(("hint", way_out.to_owned()));
+    if let Some(open) = without_row(results).find(|one| one.kind != requirements::Kind::Baseline) {
+        let entry = format!("{{ requirement = {}, reason = \"…\" }}", text(&open.title()));
+        remarks.push(("hint", format!("to accept a doubt, add `{entry}` to `allow`")));
     }
     if results.missing_rows() > 0 {
         let missing = format!(
@@ -182,10 +208,7 @@ pub(super) fn remarks(results: &Results) -> Vec<(&'static str, String)> {
     if !results.assumed.is_empty() {
         remarks.push(("assumed", results.assumed.join("; ")));
     }
-    if !results.assumed_clients.is_empty() {
-        let way_out = "check each assumed client's \"trial.client\" and settings, and then remove its `assumed_` keys";
-        remarks.push(("hint", way_out.to_owned()));
-    }
+    remarks.extend(results.rows.iter().filter_map(losses).map(|text| ("assumed", text)));
     remarks
 }
 

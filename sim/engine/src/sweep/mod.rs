@@ -6,6 +6,8 @@
 
 pub mod accepting;
 pub mod capacity;
+#[doc(hidden)]
+pub mod demands;
 pub mod engine;
 pub mod executor;
 pub mod failures;

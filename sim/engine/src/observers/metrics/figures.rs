@@ -199,10 +199,14 @@ impl<'a> Trial<'a> {
         }
     }
 
-    /// Adds the delay of each group, and the publish latency of each topic.
+    /// Adds the delay of each group, and the publish latency of each topic and producer.
     fn add_latencies(&self, figures: &mut Figures) {
         let mut latencies: BTreeMap<(Span, &str), Distribution> = BTreeMap::new();
+        let mut producers: BTreeMap<&str, Distribution> = BTreeMap::new();
         for (span, program, topic, distribution) in self.series.times.distributions() {
+            if span == Span::Publish && !program.is_empty() {
+                producers.entry(program).or_default().add(&distribution);
+            }
             let mut workers = self.series.conditions.worker_groups.iter();
             let group = workers
                 .find(|(name, _)| name == program)
@@ -216,6 +220,9 @@ impl<'a> Trial<'a> {
         }
         for (name, topic) in &mut figures.topics {
             topic.publish = percentiles(Span::Publish, name);
+        }
+        for (name, distribution) in &producers {
+            figures.producers.insert((*name).to_owned(), distribution.into());
         }
     }
 

@@ -289,15 +289,9 @@ pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Ve
         let name = format!("{} ({})", index + 1, planned.fault.entry().key.name);
         requirements.push(result(name, Some(entry), why_idle));
     }
-    if let Some(nemesis) = &scenario.nemesis {
-        let mut drawn = result(
-            NEMESIS.to_owned(),
-            None,
-            "no drawn fault took effect; shorten its `interval`, or run more seeds",
-        );
-        let weighted = nemesis.weights.iter().filter(|(_, weight)| *weight > 0);
-        drawn.fault_kinds = weighted.map(|(kind, _)| kind.weight.name.to_owned()).collect();
-        requirements.push(drawn);
+    if scenario.nemesis.is_some() {
+        let why_idle = "no drawn fault took effect; shorten its `interval`, or run more seeds";
+        requirements.push(result(NEMESIS.to_owned(), None, why_idle));
     }
     requirements
 }
