@@ -4,8 +4,8 @@ use core::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use reports::escape::{terminal, terminal_lines};
-use reports::requirements::Listing;
-use sim_drill::mutate::{self, Finding, MutateError, Options, Report};
+use reports::requirements::{Listing, Status};
+use sim_drill::mutate::{self, MutateError, Options, Report};
 use sim_engine::runner::{Outcome, Wanted};
 use sim_engine::sweep::engine::{Engine, Job};
 use sim_engine::sweep::keep::{KeepError, Store};
@@ -14,7 +14,7 @@ use sim_engine::sweep::wall::Stopwatch;
 use sim_scenario::scenario::Scenario;
 
 use crate::args::mutate::MutateArgs;
-use crate::conclusion::{Conclusion, say_not_checked};
+use crate::conclusion::{Conclusion, StrictArgs, say_not_checked};
 use crate::drill::{end, refusal};
 use crate::exit::Exit;
 use crate::overrides::Overrides;
@@ -86,9 +86,9 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
         MutateError::Write(path, cause) => KeepError::Io { path, cause }.into(),
         error => refusal(error),
     })?;
-    report.not_run = plan::not_run(&skipped, NEEDS_EXEC);
+    report.not_run.merge(plan::not_run(&skipped, NEEDS_EXEC));
 
-    let mut conclusion = conclude(&report, voice);
+    let mut conclusion = conclude(&report, args.strict, voice);
     let publish = Publish::new(&args.publish, None, None, host);
     let written = publish.write_for_ci(|| report.junit(), &report.markdown(), &report.annotations(), voice);
     let errors = troubles.iter().map(ToString::to_string).chain(report.errors.clone());
@@ -99,7 +99,7 @@ fn run(args: &MutateArgs, host: &Host, voice: &mut Voice) -> Result<Exit, PlanEr
     Ok(conclusion.finish(args.strict, voice))
 }
 
-fn conclude(report: &Report, voice: &mut Voice) -> Conclusion {
+fn conclude(report: &Report, strict: StrictArgs, voice: &mut Voice) -> Conclusion {
     voice.json(report);
     for line in report.table().lines().iter().filter(|_| !report.rows.is_empty()) {
         voice.say(terminal(line.trim_end()));
@@ -111,11 +111,15 @@ fn conclude(report: &Report, voice: &mut Voice) -> Conclusion {
     for path in &report.written {
         voice.say(terminal(&format!("wrote {}", path.display())));
     }
+    if let Some(hint) = report.hint() {
+        voice.say(terminal(&format!("hint: {hint}")));
+    }
     let requirements = report.requirements();
     let not_checked = requirements.not_checked().count();
-    let (exit, word) = if report.count(Finding::Missed) > 0 {
+    let is_open = not_checked > 0 && (strict.is_strict() || not_checked == requirements.iter().count());
+    let (exit, word) = if requirements.iter().any(|one| one.status == Status::Missed) {
         (Exit::Violation, "failed")
-    } else if not_checked > 0 && not_checked == requirements.iter().count() {
+    } else if is_open {
         (Exit::Inconclusive, "inconclusive")
     } else {
         (Exit::AsExpected, "passed")

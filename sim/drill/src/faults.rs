@@ -310,7 +310,7 @@ fn clients(scenario: &Scenario, with_readers: bool) -> Vec<Target> {
         .collect()
 }
 
-pub(crate) fn instances(name: &str, count: u32) -> impl Iterator<Item = Target> {
+fn instances(name: &str, count: u32) -> impl Iterator<Item = Target> {
     (1..=count).map(move |number| Target::Client(format!("{name}/{number}")))
 }
 

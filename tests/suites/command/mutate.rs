@@ -15,8 +15,10 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_harm_is_found_whatever_hides_it,
     a_weakening_has_its_librarys_name,
     an_accepted_weakening_fails_nothing,
+    a_suite_that_catches_nothing_does_not_pass,
+    a_spent_budget_does_not_pass,
     a_red_suite_is_refused_and_programs_are_not_checked,
-    a_pass_by_luck_says_so,
+    a_suite_that_passes_by_luck_is_not_checked,
     #[ignore = "long"]
     written_scenarios_pass_and_fail_with_their_weakenings,
 ];
@@ -125,9 +127,17 @@ fn a_long_wait_is_named_with_a_measure_that_then_misses_it(place: &Place) {
 fn added_partitions_and_stopped_consumers_expose_resets_and_retention(place: &Place) {
     place.write("suite/crash.toml", CRASH);
     assert_written_scenarios_work(place, &mutate(place, RETENTION, 1));
+    let comment = "- retention.ms=60000, segment.ms=60000 in orders";
+    assert!(place.text("suite/crash-consumers-down.toml").contains(comment));
     std::fs::remove_file(place.0.join("suite/crash-consumers-down.toml")).expect("it was written");
-    let workers = "workers = [{ name = 'billing', topics = ['orders'] }] #";
+    let workers =
+        "workers = [{ name = 'billing', topics = ['orders'], consumer = { 'auto.offset.reset' = 'earliest' } }] #";
     place.write("suite/crash.toml", &CRASH.replace("consumers =", workers));
+    let mut rows = mutate(place, RETENTION, 1);
+    let sets = rows[0]["set"].as_array_mut().expect("a list");
+    sets.push("workers.billing.count=3".into());
+    assert_written_scenarios_work(place, &rows);
+    std::fs::remove_file(place.0.join("suite/crash-consumers-down.toml")).expect("it was written");
     assert_written_scenarios_work(place, &mutate(place, OFFSET_RESET, 1));
 }
 
@@ -215,9 +225,43 @@ fn an_accepted_weakening_fails_nothing(place: &Place) {
         1,
     );
     assert!(place.text("junit.xml").contains("<failure"));
+    for (title, exit) in [
+        ("weakening acks:checkout", 0),
+        ("weakening acks", 0),
+        ("weakening retries", 1),
+    ] {
+        let allow = format!("allow = [{{ requirement = '{title}', reason = 'cheap' }}]");
+        place.write("suite/crash.toml", &(allow + CRASH));
+        mutate(place, &format!("{ACKS} --no-write"), exit);
+    }
     for wrong in ["acks", "ack=cheap"] {
         place.real(&format!("mutate suite --accept {wrong}")).ended(64);
     }
+}
+
+fn a_suite_that_catches_nothing_does_not_pass(place: &Place) {
+    let toothless = "duration = '15s'
+        topics = [{ name = 'orders', config = { 'min.insync.replicas' = 2 } }]
+        producers = [{ name = 'shop', topic = 'orders', rate = 5 }]";
+    place.write("suite/calm.toml", toothless);
+    let said = place.real(&format!("mutate suite {ACKS}")).ended(1);
+    let counts = "0 caught, 1 not forbidden; 1 can lose records unnoticed";
+    assert!(said.last_line().ends_with(counts), "{}", said.out);
+    let losses = [
+        "acks",
+        "min-insync-replicas",
+        "one-replica",
+        "two-replicas",
+        "unclean-elections",
+    ];
+    let accepted = losses.map(|name| format!("--accept {name}=cheap")).join(" ");
+    let said = place.real(&format!("mutate suite {accepted}")).ended(2);
+    said.prints("the suite catches none");
+}
+
+fn a_spent_budget_does_not_pass(place: &Place) {
+    place.write("suite/crash.toml", CRASH);
+    place.real("mutate suite --for 1ms").ended(2).prints("raise `--for`");
 }
 
 fn a_red_suite_is_refused_and_programs_are_not_checked(place: &Place) {
@@ -238,17 +282,11 @@ fn a_red_suite_is_refused_and_programs_are_not_checked(place: &Place) {
         .prints("not checked: scenario crash: it has programs");
 }
 
-fn a_pass_by_luck_says_so(place: &Place) {
-    place.write("crash.toml", CRASH);
-    let note = "no record was lost, but acks=1 in checkout does not promise that";
-    let run = |flags: &str| place.real(&format!("run crash.toml --no-keep {flags}")).ended(0);
-    run("--set producers.checkout.config.acks=1").prints(note);
-    for limit in ["at_most = { lost = 0 }", "forbid = ['lost-write']"] {
-        place.write("other.toml", &CRASH.replace("forbid =", &format!("{limit} #")));
-        let weak = "run other.toml --no-keep --set producers.checkout.config.acks=1";
-        place.real(weak).ended(0).prints(note);
-    }
-    assert!(!run("").out.contains("does not promise"));
+fn a_suite_that_passes_by_luck_is_not_checked(place: &Place) {
+    place.write("suite/crash.toml", &CRASH.replace(r#""all""#, r#""1""#));
+    let said = place.real(&format!("mutate suite {ACKS}")).ended(2);
+    said.prints("not checked: scenario crash: ")
+        .prints("acks=1 in checkout does not promise that");
 }
 
 fn written_scenarios_pass_and_fail_with_their_weakenings(place: &Place) {

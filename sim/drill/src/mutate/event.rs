@@ -11,7 +11,7 @@ use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::{Scenario, WorkerGroup};
 
 use crate::failure::Failure;
-use crate::faults::{Script, instances};
+use crate::faults::Script;
 use crate::kind::Kind;
 use crate::layout::Domain;
 use crate::timing::{OUTLAST, Timeouts};
@@ -145,13 +145,10 @@ fn add_partitions(scenario: &Scenario, start: Duration) -> Script {
 /// A stage of a pipeline is down in its own turn, so that the stages before it go on writing.
 fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
     let (stages, last): (Vec<_>, Vec<_>) = scenario.workers.iter().partition(|one| one.outputs().next().is_some());
-    let workers = Vec::from_iter(last.iter().flat_map(|one| instances(&one.name, one.count)));
-    let consumers = Vec::from_iter(
-        scenario
-            .consumers
-            .iter()
-            .flat_map(|one| instances(&one.name, one.count)),
-    );
+    // The fault must still stop a whole group after the included file has given it more members.
+    let all = |name: &String| Target::Client(format!("{name}/*"));
+    let workers = Vec::from_iter(last.iter().map(|one| all(&one.name)));
+    let consumers = Vec::from_iter(scenario.consumers.iter().map(|one| all(&one.name)));
     let mut script = Script {
         faults: Vec::new(),
         end: start,
@@ -164,8 +161,7 @@ fn stop_readers(scenario: &Scenario, start: Duration) -> Script {
         script.add(start, DOWNTIME, Pause(Target::Several(consumers)));
     }
     for stage in stages {
-        let members = instances(&stage.name, stage.count).collect();
-        script.add(script.end, DOWNTIME, Stop(Target::Several(members)));
+        script.add(script.end, DOWNTIME, Stop(all(&stage.name)));
     }
     script
 }

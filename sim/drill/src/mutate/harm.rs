@@ -8,6 +8,7 @@ use reports::details::Details;
 use sim_engine::load::files::Loaded;
 use sim_scenario::toml_file::writer::{text, texts};
 
+use super::Finding;
 use crate::results::Subject;
 
 /// The counts that no sound system has under a single failure, the gravest first. For a group, `Aborted` stands for
@@ -92,7 +93,7 @@ pub(super) struct Comparison<'a> {
 
 impl Comparison<'_> {
     /// The gravest harm that only the mutant does, with the requirement that would forbid it.
-    pub fn new_harm(&self) -> Option<String> {
+    pub fn new_harm(&self) -> Option<(Finding, String)> {
         let Loaded { scenario, path, .. } = self.file;
         let is_tolerated = |count: &Count| !self.is_forbidden(*count);
         let Some(count) = COUNTS
@@ -100,24 +101,27 @@ impl Comparison<'_> {
             .filter(is_tolerated)
             .find(|count| self.is_new(*count))
         else {
-            return self.subjects.iter().find_map(|subject| self.new_wait(subject));
+            let wait = self.subjects.iter().find_map(|subject| self.new_wait(subject))?;
+            return Some((Finding::NotForbidden, wait));
         };
+        let (name, when, path) = (count.name(), self.when, path.display());
         if count == Count::Aborted {
-            return Some(format!(
-                "it processes aborted records{}, which no count includes",
-                self.when
-            ));
+            let harm = format!("it processes aborted records{when}, which no count includes");
+            return Some((Finding::NotForbidden, harm));
         }
         if scenario.counts_at_most.contains_key(&count) {
-            return Some(format!(
-                "{} records{}, but no more than `at_most` allows",
-                count.name(),
-                self.when
-            ));
+            let harm = format!("{name} records{when}, but no more than `at_most` allows");
+            return Some((Finding::NotForbidden, harm));
         }
+        let finding = match count {
+            Count::Lost | Count::Skipped => Finding::LossNotForbidden,
+            _ => Finding::NotForbidden,
+        };
         let forbid = texts(&[&scenario.forbid[..], &[count.key().to_owned()]].concat());
-        let (name, when, path) = (count.name(), self.when, path.display());
-        Some(format!("{name} records{when}; in {path}, write `forbid = {forbid}`"))
+        Some((
+            finding,
+            format!("{name} records{when}; in {path}, write `forbid = {forbid}`"),
+        ))
     }
 
     /// A forbidden count that the mutant has. Since it passed, the original has that too, and it was waived.

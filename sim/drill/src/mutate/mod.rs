@@ -13,6 +13,7 @@ mod trials;
 mod variant;
 mod weakenings;
 
+use core::cell::Cell;
 use core::ops::Range;
 use core::str::FromStr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use reports::escape::printable;
-use reports::requirements::{Kind as RequirementKind, Status};
+use reports::requirements::{Kind as RequirementKind, Requirement, Status};
 use sim_engine::load::files::{self, Loaded};
 use sim_engine::runner::outcome::Limit;
 use sim_history::verdict::Check;
@@ -32,7 +33,7 @@ use self::event::Event;
 use self::harm::Comparison;
 pub use self::output::{Finding, Report, Row};
 pub use self::trials::Trials;
-use self::trials::{Mutant, Run, run_each, weakened};
+use self::trials::{Mutant, OUT_OF_TIME, Run, run_each, weakened};
 use self::variant::Variant;
 use self::weakenings::Weakening;
 use crate::kind::Kind;
@@ -48,6 +49,14 @@ pub struct Acceptance {
     weakening: String,
     owner: Option<String>,
     reason: String,
+}
+
+impl Acceptance {
+    /// Of an entry of `allow` whose requirement is `weakening acks:metrics`, or `weakening acks` for all owners.
+    fn of_entry((title, reason): (&String, &String)) -> Option<Acceptance> {
+        let what = title.strip_prefix(&format!("{} ", RequirementKind::Weakening))?;
+        format!("{what}={reason}").parse().ok()
+    }
 }
 
 impl FromStr for Acceptance {
@@ -89,8 +98,6 @@ pub struct Options {
 pub enum MutateError {
     #[error("{0} fails as it is, by {1}\n  hint: make `trial run` pass first, or leave the file out with `-E`")]
     Red(String, String),
-    #[error("{0} has no verdict as it is: {1}")]
-    Undecided(String, String),
     #[error("failed to write {}: {}\n  hint: `--no-write` only reports", .0.display(), .1)]
     Write(PathBuf, io::Error),
 }
@@ -130,6 +137,15 @@ struct Search<'a, 'b> {
 /// Mutates a suite of simulated scenarios, and writes the missing ones beside them.
 pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result<Report, MutateError> {
     let scratch = tempfile::tempdir().map_err(|error| MutateError::Write(std::env::temp_dir(), error))?;
+    let is_spent = Cell::new(false);
+    let trials: Trials<'_> = &mut |scenario, seeds, each| {
+        is_spent.set(!trials(scenario, seeds, each));
+        !is_spent.get()
+    };
+    let mut options = options.clone();
+    let entries = suite.iter().flat_map(|file| &file.scenario.accepted);
+    options.accepted.extend(entries.filter_map(Acceptance::of_entry));
+    let options = &options;
     let mut search = Search {
         suite,
         options,
@@ -140,25 +156,59 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
         tried: BTreeMap::new(),
         new_scenarios: Vec::new(),
     };
+    let mut report = Report::new();
     for file in suite {
-        let name = || file.scenario.name.clone();
-        let run = Run::of(&file.scenario, search.seeds(file), search.trials);
-        let run = run.map_err(|why| MutateError::Undecided(name(), why))?;
+        let name = &file.scenario.name;
+        let open = Requirement::open(RequirementKind::Scenario, name);
+        let run = match Run::of(&file.scenario, search.seeds(file), search.trials) {
+            Ok(run) => run,
+            Err(why) => {
+                report.not_run.set(open.unknown(why));
+                return Ok(report);
+            }
+        };
         if let Some(failure) = run.failure {
-            return Err(MutateError::Red(name(), failure));
+            return Err(MutateError::Red(name.clone(), failure));
+        }
+        // What a file does not check as it is, it cannot check with a weakening.
+        let doubts = run.requirements.not_checked();
+        let doubts = Vec::from_iter(doubts.map(|one| format!("{}: {}", one.title(), one.reason)));
+        if !doubts.is_empty() {
+            report.not_run.set(open.unknown(doubts.join("; ")));
         }
         search.originals.push(run);
     }
-    let mut report = Report::new();
     let (shard, shards) = options.shard.unwrap_or((1, 1));
     for weakening in weakenings::ALL
         .iter()
         .skip(usize::from(shard) - 1)
         .step_by(shards.into())
     {
-        report.rows.extend(search.rows(weakening));
+        let mut rows = search.rows(weakening);
+        // The rest of the search might have found a worse harm.
+        for row in rows
+            .iter_mut()
+            .filter(|row| is_spent.get() && row.result == Finding::NotForbidden)
+        {
+            (row.result, row.detail) = (Finding::NotChecked, OUT_OF_TIME.to_owned());
+        }
+        report.rows.extend(rows);
     }
     search.prune(&mut report.rows);
+    // One shard may have only harmless weakenings, and the scenarios for missed ones will catch those.
+    let has_catch = report
+        .rows
+        .iter()
+        .any(|row| matches!(row.result, Finding::Caught | Finding::Missed));
+    if !has_catch && shards == 1 && !suite.is_empty() && !is_spent.get() {
+        let reason = "the suite catches none; add what must hold to `forbid` or `measures`";
+        report
+            .not_run
+            .set(Requirement::open(RequirementKind::Weakening, "").unknown(reason));
+    }
+    for file in suite {
+        report.not_run.accept(&file.scenario.accepted);
+    }
     for accepted in &options.accepted {
         let owners = report.rows.iter().filter(|row| row.name == accepted.weakening);
         let owners = Vec::from_iter(owners.map(|row| row.owner.as_str()));
@@ -170,7 +220,7 @@ pub fn mutate(suite: &[Loaded], options: &Options, trials: Trials<'_>) -> Result
             let (name, owners) = (&accepted.weakening, owners.join(", "));
             report
                 .warnings
-                .push(format!("`--accept` names {owner}, but {name} applies to {owners}"));
+                .push(format!("{name} is accepted for {owner}, but applies to {owners}"));
         }
     }
     for new in search.new_scenarios.iter().filter(|_| !options.is_dry_run) {
@@ -249,11 +299,11 @@ impl Search<'_, '_> {
                         );
                     }
                     Ok(run) => {
-                        if let Some(harm) = self
+                        if let Some((finding, harm)) = self
                             .comparison(mutant, base, [&run, &self.originals[base]], "")
                             .new_harm()
                         {
-                            rows.note(mutant, Finding::NotForbidden, harm);
+                            rows.note(mutant, finding, harm);
                         }
                     }
                     Err(why) => rows.note(mutant, Finding::NotChecked, why),
@@ -317,7 +367,7 @@ impl Search<'_, '_> {
             }
         }
         // The weakening's own failures describe its harm best, so these come last.
-        harms_in_earlier.retain(|(_, finding, _)| *finding == Finding::NotForbidden);
+        harms_in_earlier.retain(|(_, finding, _)| *finding >= Finding::NotForbidden);
         for (mutant, finding, harm) in harms_in_earlier {
             rows.note(mutant, finding, harm);
         }
@@ -374,7 +424,7 @@ impl Search<'_, '_> {
                 },
                 Ok(run) => {
                     let comparison = self.comparison(mutant, *base, [&run, original], &when);
-                    harms.extend(comparison.new_harm().map(|harm| (mutant, Finding::NotForbidden, harm)));
+                    harms.extend(comparison.new_harm().map(|(finding, harm)| (mutant, finding, harm)));
                     // No setting keeps every record when all replicas lose power.
                     if variant.event != Event::Failure(Kind::PowerLoss) {
                         harms.extend(comparison.waived_harm().map(|harm| (mutant, Finding::NotChecked, harm)));

@@ -10,6 +10,7 @@ use reports::requirements::{Kind, Requirement, Requirements, Status};
 use reports::run::junit_of_suites;
 use reports::table::{Cell, Table};
 use serde::Serialize;
+use sim_scenario::toml_file::writer::text;
 
 use super::trials::Mutant;
 
@@ -24,9 +25,9 @@ pub struct Report {
     /// Why others could not be written.
     #[serde(skip)]
     pub errors: Vec<String>,
-    /// The scenarios that were left out.
+    /// The scenarios that were left out, and the requirements of the others that were not checked.
     pub not_run: Requirements,
-    /// Settings that are weak already, and mistakes in `--accept`.
+    /// Mistakes in `--accept`.
     pub warnings: Vec<String>,
 }
 
@@ -55,6 +56,9 @@ pub enum Finding {
     NotChecked,
     /// It does a harm that no requirement forbids.
     NotForbidden,
+    /// That harm is a loss.
+    #[serde(rename = "not_forbidden")]
+    LossNotForbidden,
     Missed,
     Accepted,
     Caught,
@@ -65,7 +69,7 @@ impl Finding {
         match self {
             Finding::Harmless => "harmless here",
             Finding::NotChecked => "not checked",
-            Finding::NotForbidden => "not forbidden",
+            Finding::NotForbidden | Finding::LossNotForbidden => "not forbidden",
             Finding::Missed => "missed",
             Finding::Accepted => "accepted",
             Finding::Caught => "caught",
@@ -90,7 +94,9 @@ impl Row {
     fn requirement(&self) -> Requirement {
         let open = Requirement::open(Kind::Weakening, format!("{}:{}", self.name, self.owner));
         match self.result {
-            Finding::Missed => open.missed(format!("the suite passes with {}, but {}", self.setting, self.detail)),
+            Finding::Missed => open.missed(format!("no scenario fails with {}, but {}", self.setting, self.detail)),
+            Finding::LossNotForbidden => open.missed(format!("with {}, there are {}", self.setting, self.detail)),
+            Finding::Accepted => open.accepted(&self.detail),
             Finding::NotChecked => open.unknown(&self.detail),
             _ => open.met(),
         }
@@ -121,14 +127,33 @@ impl Report {
         requirements
     }
 
-    /// `3 of 9 weakenings missed, 2 caught`
+    /// `3 of 9 weakenings missed, 2 caught, 2 not forbidden; 1 can lose records unnoticed`
     pub fn headline(&self) -> String {
         let all = counted(self.rows.len() as u64, "weakening");
-        format!(
-            "{} of {all} missed, {} caught",
-            self.count(Finding::Missed),
-            self.count(Finding::Caught)
-        )
+        let [missed, caught, losses] =
+            [Finding::Missed, Finding::Caught, Finding::LossNotForbidden].map(|one| self.count(one));
+        let mut text = format!("{missed} of {all} missed, {caught} caught");
+        for (count, words) in [
+            (self.count(Finding::NotForbidden) + losses, "not forbidden"),
+            (self.count(Finding::Accepted), "accepted"),
+        ] {
+            if count > 0 {
+                text += &format!(", {count} {words}");
+            }
+        }
+        if losses > 0 {
+            text += &format!("; {losses} can lose records unnoticed");
+        }
+        text
+    }
+
+    /// The entry of `allow` that accepts the first weakening that is not met.
+    pub fn hint(&self) -> Option<String> {
+        let mut requirements = self.rows.iter().map(Row::requirement);
+        let title = text(&requirements.find(|one| one.status >= Status::NotChecked)?.title());
+        Some(format!(
+            "to accept a weakening, add `{{ requirement = {title}, reason = \"…\" }}` to `allow`"
+        ))
     }
 
     /// A line for all owners that have the same result, with what needs attention first.
@@ -144,6 +169,7 @@ impl Report {
         }
         let order = [
             Finding::Missed,
+            Finding::LossNotForbidden,
             Finding::NotForbidden,
             Finding::NotChecked,
             Finding::Accepted,
@@ -156,7 +182,7 @@ impl Report {
             if owners.len() > NAMED {
                 names += &format!(" and {} more", owners.len() - NAMED);
             }
-            let result = Cell::new(row.result.words()).bad_if(row.result == Finding::Missed);
+            let result = Cell::new(row.result.words()).bad_if(row.requirement().status == Status::Missed);
             table.rows.push(vec![
                 Cell::new(&row.setting),
                 Cell::new(names),

@@ -16,11 +16,13 @@ use crate::results::Subject;
 /// Runs a scenario with some seeds, in order, until one fails. Returns false, and runs nothing, if the budget is spent.
 pub type Trials<'a> = &'a mut dyn FnMut(&Scenario, Range<u64>, &mut dyn FnMut(&Outcome)) -> bool;
 
+pub(super) const OUT_OF_TIME: &str = "the budget was spent; raise `--for`";
+
 /// An edit in a spelling that its file accepts.
 #[derive(Clone)]
 pub(super) struct Mutant {
     pub owner: String,
-    /// `acks=1`
+    /// All that it changes: `retention.ms=60000, segment.ms=60000`
     pub text: String,
     pub assignments: Vec<Assignment>,
     pub subjects: Vec<Subject>,
@@ -33,10 +35,13 @@ impl Mutant {
             let assignment = |(key, value): &(String, String)| format!("{}.{key}={value}", edit.table).parse().ok();
             let assignments: Vec<Assignment> = settings.iter().map(assignment).collect::<Option<_>>()?;
             let weakened = file.clone().assigned(&assignments).ok()?;
-            let (key, value) = &settings[0];
+            let each = settings.iter().map(|(key, value)| {
+                let key = key.trim_start_matches("config.");
+                format!("{key}={}", value.trim_matches('"'))
+            });
             (weakened.scenario != file.scenario).then(|| Mutant {
                 owner: edit.owner.clone(),
-                text: format!("{key}={}", value.trim_matches('"')),
+                text: Vec::from_iter(each).join(", "),
                 assignments,
                 subjects: edit.subjects.clone(),
                 aims: edit.aims.clone(),
@@ -67,7 +72,7 @@ impl Run {
             }
         });
         match doubt {
-            _ if !is_run => Err("the budget was spent; raise `--for`".to_owned()),
+            _ if !is_run => Err(OUT_OF_TIME.to_owned()),
             Some(doubt) if run.failure.is_none() => Err(doubt),
             _ if run.harms.is_empty() => Err("no trial ran".to_owned()),
             _ => Ok(run),
