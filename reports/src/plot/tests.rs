@@ -1,3 +1,5 @@
+use std::fs;
+
 use super::scene::Mark;
 use super::*;
 use crate::latency::Span;

@@ -21,6 +21,7 @@ mod oracle;
 mod paths;
 mod records;
 mod recount;
+mod repeating;
 mod scenario;
 mod spelling;
 mod stated_defaults;
@@ -64,6 +65,8 @@ const LAWS: &[Law] = &[
     going_on::LAW,
     stated_defaults::LAW,
     improvements::BASELINES,
+    repeating::LAW,
+    repeating::BASELINES,
 ];
 
 /// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses

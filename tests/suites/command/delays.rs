@@ -312,8 +312,8 @@ fn records_are_exported_with_their_text_as_text(place: &Place) {
 
 fn an_export_is_refused_before_the_trial_runs(place: &Place) {
     place.write("shop.toml", SHOP);
-    let said = place.real("replay shop.toml --seed 0 --records missing/records.csv");
-    said.ended(64).prints("a folder that exists");
+    let said = place.real("replay shop.toml --seed 0 --records shop.toml/records.csv");
+    said.ended(64).prints("failed to write to shop.toml/records.csv");
     let said = place.real("replay shop.toml --seed 0 --set producers.shop.rate=20000 --records records.csv");
     said.ended(64).prints("exports at most 1,000,000");
 }

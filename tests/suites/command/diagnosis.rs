@@ -87,11 +87,7 @@ fn a_shrunk_file_says_how_its_replay_compares(place: &Place) {
 fn shrink_refuses_what_would_lose_a_file(place: &Place) {
     place.write("big.toml", DUPLICATES);
     let said = place.real("shrink big.toml --seed 0 --to big.toml").ended(64);
-    assert!(
-        said.err.contains("big.toml exists and is not a shrunk file"),
-        "{}",
-        said.err
-    );
+    assert!(said.err.contains("big.toml is the file to shrink"), "{}", said.err);
     assert_eq!(
         fs::read_to_string(place.0.join("big.toml")).expect("is there"),
         DUPLICATES

@@ -105,7 +105,7 @@ fn a_place_that_takes_no_files_is_reported_before_the_first_trial(place: &Place)
             assert_eq!(said.out, "", "{arguments}");
             assert!(
                 said.err.starts_with(&format!("error: failed to write to {out}: "))
-                    && said.err.ends_with("\n  hint: choose another place with `--out DIR`\n"),
+                    && said.err.contains("choose another place with `--out DIR`"),
                 "{arguments}: {}",
                 said.err
             );

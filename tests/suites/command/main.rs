@@ -47,6 +47,7 @@ mod operations;
 mod ordinary;
 mod origins;
 mod output;
+mod own_files;
 mod patches;
 mod place;
 mod play;
@@ -92,6 +93,7 @@ fn main() -> ExitCode {
         runs::TESTS,
         sweeps::TESTS,
         stale::TESTS,
+        own_files::TESTS,
         replays::TESTS,
         red_jobs::TESTS,
         play::TESTS,

@@ -51,6 +51,15 @@ impl Place {
         fs::read_to_string(self.0.join(path)).expect("a file")
     }
 
+    /// The first file in the `findings` of a hunt's folder.
+    #[track_caller]
+    pub fn finding(&self, hunt: &str) -> PathBuf {
+        let entries = fs::read_dir(self.0.join(hunt).join("findings")).expect("a folder");
+        let paths = entries.map(|entry| entry.expect("an entry").path());
+        let files = paths.filter(|path| path.extension().is_some_and(|ending| ending == "toml"));
+        files.min().expect("a finding")
+    }
+
     /// The command with arguments separated by blanks.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::env::current_exe().expect("this executable"));

@@ -99,7 +99,7 @@ fn stale_results_of_a_drill_go_unless_they_are_read(place: &Place) {
     place.write("sound.toml", include_str!("drills/sound.toml"));
     place.write("including.toml", "include = 'out/cured.toml'");
     let drill = |arguments: &str| place.real(&format!("drill {arguments} --out out"));
-    place.write("out/cured.toml", include_str!("drills/sound.toml"));
+    reports::whole::write(&place.0.join("out/cured.toml"), include_bytes!("drills/sound.toml")).unwrap();
     for reader in ["out/cured.toml", "including.toml"] {
         drill(&format!("{reader} --only no-failure")).ended(0);
         assert!(place.0.join("out/cured.toml").exists(), "{reader}");

@@ -87,8 +87,7 @@ fn hunt_and_move(place: &Place, script: &str) -> String {
     .ended(1);
     assert_absent(&place.0.join("download"), place.0.to_str().unwrap());
     rename(place, "ci", "my laptop");
-    let finding = fs::read_dir(place.0.join("download/findings")).unwrap().next().unwrap();
-    fs::read_to_string(finding.unwrap().path()).unwrap()
+    fs::read_to_string(place.finding("download")).unwrap()
 }
 
 fn a_finding_replays_from_anywhere_in_another_clone(place: &Place) {

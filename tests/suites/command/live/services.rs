@@ -234,8 +234,7 @@ fn values_come_from_a_file(place: &Place) {
 const AT_LEAST_ONCE: (&str, &str) = ("exactly-once", "at-least-once");
 
 fn finding(place: &Place) -> String {
-    let file = fs::read_dir(place.0.join("out/findings")).unwrap().next().unwrap();
-    fs::read_to_string(file.unwrap().path()).unwrap()
+    fs::read_to_string(place.finding("out")).unwrap()
 }
 
 fn a_hunt_derives_the_fault_that_shows_a_bug(place: &Place) {

@@ -93,12 +93,8 @@ fn a_hunt_shrinks_the_violation_of_an_invariant(place: &Place) {
         .real("hunt billing.toml --exec --trials 20 --fail-fast --shrink-for 1h --out out")
         .ended(1)
         .prints("unbilled");
-    let shrunk = std::fs::read_dir(place.0.join("out/findings"))
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap();
-    let line = format!("replay out/findings/{} --exec", shrunk.file_name().display());
+    let shrunk = place.finding("out");
+    let line = format!("replay out/findings/{} --exec", shrunk.file_name().unwrap().display());
     place.real(&line).ended(1).prints("own: all billed");
 }
 

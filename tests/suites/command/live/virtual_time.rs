@@ -140,12 +140,7 @@ fn a_hunt_finds_shrinks_and_explains_a_programs_bug(place: &Place) {
         .real("hunt billing.toml --exec --trials 20 --fail-fast --shrink-for 1h --out out")
         .ended(1);
     said.prints("missing-output");
-    let finding = fs::read_dir(place.0.join("out/findings"))
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
+    let finding = place.finding("out");
     let small = fs::read_to_string(&finding).unwrap();
     assert_eq!(small.matches("[[faults]]").count(), 1, "{small}");
     let finding = finding.display();

@@ -1,0 +1,191 @@
+//! Law 16: a command can be repeated, and destroys nothing.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use broker_core::random::Random;
+use serde_json::{Value, json};
+
+use super::folder::Folder;
+use super::tally::Checks;
+use super::{Case, Law};
+
+pub(super) const LAW: Law = Law {
+    name: "16 repeating destroys nothing",
+    share: 0.08,
+    check,
+};
+
+pub(super) const BASELINES: Law = Law {
+    name: "16 repeating keeps the baseline",
+    share: 0.03,
+    check: check_baselines,
+};
+
+/// Each verb with its output flags, after the command that it needs. `mutate` is left out, because its second run
+/// rightly passes with the scenarios that its first has added.
+const COMMANDS: [(&str, &str); 9] = [
+    (
+        "",
+        "run law.toml --seed SEED --out out --junit junit.xml --markdown page.md",
+    ),
+    ("", "run law.toml --seed SEED --no-plots --profile ci --shrink-for 0s"),
+    (
+        "",
+        "replay law.toml --seed SEED --no-plots --out out --records records.csv",
+    ),
+    (
+        "",
+        "drill law.toml --seed SEED --only broker-crash --no-cures --out out --junit junit.xml",
+    ),
+    (
+        "",
+        "hunt law.toml --seed SEED --trials 1 --no-plots --no-shrink --out out",
+    ),
+    ("", "init out/new.toml"),
+    (
+        STORED,
+        "report stored --no-plots --csv --perfetto --openmetrics metrics.txt",
+    ),
+    (STORED, "merge stored --out out --junit junit.xml"),
+    (
+        STORED,
+        "run law.toml --seed SEED --no-plots --out stored --baseline stored",
+    ),
+];
+const STORED: &str = "run law.toml --seed SEED --no-plots --out stored";
+
+fn check(case: &Case<'_>, checks: &mut Checks) {
+    let (folder, scenario) = (Folder::new(case.trial), &case.scenario);
+    folder.write("law.toml", scenario);
+    let (first, command) = case.choose("command", COMMANDS.map(Some)).expect("all apply");
+    let [first, command] = [first, command].map(|line| line.replace("SEED", &scenario.seed.to_string()));
+    if !first.is_empty() {
+        folder.ending(&first);
+    }
+    let inputs = files(&folder.path);
+    let exit = folder.ending(&command).exit;
+    assert!(exit <= 2, "`trial {command}` exits with {exit} for\n{scenario}");
+    let mut outputs = files(&folder.path);
+    outputs.retain(|file, _| !inputs.contains_key(file) && !is_hidden(file) && !file.ends_with("page.md"));
+    let outputs = Vec::from_iter(outputs.into_keys());
+    let output = &outputs[Random::new(scenario.seed, "output").below(outputs.len() as u64) as usize];
+    let mut assert =
+        |part, holds, what: String| checks.assert(part, holds, scenario, || format!("trial {command}: {what}"));
+
+    // Notes lie beside the outputs, and hidden files are gone, as from a CI artifact.
+    let notes = Vec::from_iter(outputs.iter().map(|file| file.with_file_name("notes.txt")));
+    notes.iter().for_each(|file| fs::write(file, "mine").expect("a note"));
+    if scenario.seed.is_multiple_of(2) {
+        let hidden = files(&folder.path).into_keys().filter(|file| is_hidden(file));
+        hidden.for_each(|file| fs::remove_file(file).expect("it is there"));
+    }
+    let again = folder.ending(&command).exit;
+    assert(
+        "a second time",
+        again == exit,
+        format!("exits with {exit}, then {again}"),
+    );
+    let lost = notes.iter().find(|file| !file.exists());
+    assert("the user's notes", lost.is_none(), format!("removes {lost:?}"));
+
+    // No file may grow beyond 1 KiB, so a part of one would end at that size or at half of it.
+    let original = fs::read(output).unwrap_or_default();
+    let _ = fs::remove_file(output);
+    let full = without_room(folder.command(&command));
+    let cut = files(&folder.path)
+        .into_iter()
+        .find(|(file, bytes)| outputs.contains(file) && matches!(bytes.len(), 0 | 512 | 1024) && *bytes != original);
+    let what = format!("exits with {full}, and leaves {:?}", cut.as_ref().map(|(file, _)| file));
+    assert("a full disk", cut.is_none() && (full == 70 || full == exit), what);
+    let again = folder.ending(&command).exit;
+    assert("room again", again == exit, format!("exits with {exit}, then {again}"));
+
+    let edited = [&*fs::read(output).unwrap_or_default(), b"\n"].concat();
+    for (part, content) in [("an edited output", &*edited), ("the user's file", b"mine")] {
+        fs::write(output, content).expect("its folder is there");
+        folder.ending(&command);
+        // A runbook moves to a subfolder.
+        let is_kept = |(file, bytes): (PathBuf, Vec<u8>)| file.file_name() == output.file_name() && bytes == content;
+        assert(
+            part,
+            files(&folder.path).into_iter().any(is_kept),
+            format!("destroys {output:?}"),
+        );
+    }
+}
+
+fn check_baselines(case: &Case<'_>, checks: &mut Checks) {
+    let (folder, scenario) = (Folder::new(case.trial), &case.scenario);
+    let run = format!(
+        "run law.toml --seeds {}..{} --no-plots",
+        scenario.seed,
+        scenario.seed + 2
+    );
+    let drill = format!("drill law.toml --seed {} --only broker-crash --no-cures", scenario.seed);
+    let places = [
+        (" --out out", "out"),
+        ("", "trial-runs/latest"),
+        (" --profile ci", "trial-runs/ci"),
+    ];
+    let verb = case
+        .choose("verb", [Some(run + " --shrink-for 0s"), Some(drill)])
+        .expect("both apply");
+    let (flags, baseline) = case.choose("place", places.map(Some)).expect("all apply");
+    folder.write("law.toml", scenario);
+    folder.ending(&format!("{verb}{flags}"));
+
+    // With one replica of each partition, a failed broker is an outage. Without faults, a run has less to compare.
+    let mut topics = scenario.list("topics").to_vec();
+    for topic in topics.iter_mut().filter_map(Value::as_object_mut) {
+        topic.insert("replication_factor".to_owned(), json!(1));
+        topic.remove("config");
+    }
+    let mut worse = scenario.with("topics", json!(topics));
+    if scenario.seed.is_multiple_of(2) {
+        worse = worse.with("faults", json!([]));
+    }
+    folder.write("law.toml", &worse);
+    let command = format!("{verb}{flags} --strict --baseline {baseline}");
+    let exit = folder.ending(&command).exit;
+    if matches!(exit, 1 | 2) {
+        let again = folder.ending(&command).exit;
+        checks.assert("a worse result", again == exit, scenario, || {
+            format!("trial {command}: exits with {exit}, then {again}, for\n{worse}")
+        });
+    }
+}
+
+/// The exit code of a command whose writes fail as on a full disk.
+fn without_room(command: Command) -> i32 {
+    let mut limited = Command::new("sh");
+    limited.args(["-c", r#"trap '' XFSZ; ulimit -f 1; exec "$@""#, "sh"]);
+    limited.arg(command.get_program()).args(command.get_args());
+    limited.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    limited.current_dir(command.get_current_dir().expect("it runs in a folder"));
+    let output = limited.stdin(Stdio::null()).output().expect("the command starts");
+    output.status.code().expect("no signal ends it")
+}
+
+fn is_hidden(file: &Path) -> bool {
+    file.file_name()
+        .is_some_and(|name| name.to_string_lossy().starts_with('.'))
+}
+
+/// The regular files in and below a folder, with their contents.
+fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(folder)
+        .expect("a folder")
+        .map(|entry| entry.expect("an entry").path())
+    {
+        if path.is_dir() && !path.is_symlink() {
+            found.extend(files(&path));
+        } else if path.is_file() {
+            found.insert(path.clone(), fs::read(path).expect("a file"));
+        }
+    }
+    found
+}
