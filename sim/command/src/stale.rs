@@ -295,12 +295,11 @@ impl Destinations {
         }
         for name in DATA {
             let file = folder.join(name);
-            let output = Output::at(&file);
-            let cleared = match becomes_replaced && output.author() == Author::Trial {
-                true => output.move_to(&replaced.join(name)),
-                false => output.remove(),
-            };
-            cleared.map_err(KeepError::at(&file))?;
+            if becomes_replaced && Output::at(&file).author() == Author::Trial {
+                let moved = Output::at(&replaced.join(name)).take(&file);
+                moved.map_err(KeepError::at(&replaced))?;
+            }
+            remove(&file)?;
         }
         remove(&folder.join(UNFINISHED))
     }
