@@ -128,6 +128,18 @@ impl Ledger {
         self.at(offset).map(|record| (record, None)).into_iter().chain(lost)
     }
 
+    /// The record that was last committed at `offset` by that time, even if it has been lost since.
+    pub fn held_at(&self, offset: Offset, at: At) -> Option<Committed> {
+        let held = self.ever_at(offset).find(|(_, version)| {
+            let (batches, commits) =
+                version.map_or((&self.batches, &self.commits), |lost| (&lost.batches, &lost.commits));
+            commits
+                .get(count_below(batches, offset))
+                .is_none_or(|commit| commit.at <= at)
+        });
+        Some(held?.0)
+    }
+
     /// How many committed batches lie wholly below `offset`.
     #[inline]
     pub fn count_below(&self, offset: Offset) -> usize {

@@ -142,10 +142,11 @@ impl ShareOutcomes {
 fn report_endings(scene: &mut Scene<'_>, model: &Model, group: &ShareGroup, share: &SharePartition) {
     let settings = model.share_settings(&share.group);
     let log = share.log(model);
-    for (offset, committed) in log.ledger.records.kept() {
-        let ending = share
-            .ending(model, offset)
-            .filter(|_| committed.is_for_programs(settings.isolation));
+    for (offset, _) in log.ledger.records.kept() {
+        let ending = share.ending(model, offset).filter(|_| {
+            let committed = share.committed(model, offset);
+            committed.is_some_and(|record| record.is_for_programs(settings.isolation))
+        });
         let Some((at, ending)) = ending else { continue };
         let scene = &mut scene.earlier(at);
         if matches!(ending, Ending::Rejected | Ending::Exhausted(_)) {

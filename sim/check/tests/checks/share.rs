@@ -350,6 +350,63 @@ fn read_committed_hides_open_and_aborted_transactions() {
     assert!(findings(&text, Altered::Nothing).is_clean());
 }
 
+/// The group archives aborted records and markers. Then the log is lost, and other records take their offsets.
+const REUSED: &str = r#"duration = "22s"
+    warm_start = true
+    cluster = { brokers = 3, version = "4.4" }
+    topics = [
+        { name = "jobs", replication_factor = 1 },
+        { name = "dlq.jobs", config = { "errors.deadletterqueue.group.enable" = true } },
+    ]
+    producers = [
+        { name = "early", topic = "jobs", rate = 8, stop = "12s", config = { "transactional.id" = "early" }, transactions = { size = 4, abort_rate = 0.5 } },
+        { name = "late", topic = "jobs", rate = 20, start = "16s" },
+    ]
+    workers = [{ name = "crew", topics = ["jobs"], share = {}, poison = 0 }]
+    faults = [{ at = "14s", for = "1s", wipe = "leader of jobs/0" }]
+    [[groups]]
+    name = "crew"
+    config = { "share.auto.offset.reset" = "earliest", "share.isolation.level" = "read_committed", "errors.deadletterqueue.topic.name" = "dlq.jobs" }
+"#;
+
+#[test]
+fn an_archived_offset_is_judged_by_the_record_that_it_held_then() {
+    let findings = findings(REUSED, Altered::Nothing);
+    assert!(findings.found(Check::InconsistentOffset) > 0, "{findings:#?}");
+    let found = [Check::MissingDeadLetter, Check::DeliveriesExhausted].map(|check| findings.found(check));
+    assert_eq!(found, [0, 0], "{findings:#?}");
+}
+
+#[test]
+fn a_later_loss_of_the_log_excuses_no_missing_dead_letter() {
+    // The brokers write no dead letters, but seem to have been told to.
+    let text = REUSED
+        .replace("poison = 0", "poison = 0.3")
+        .replace(r#"name" = "dlq.jobs""#, r#"name" = """#);
+    let with_topic = Altered::Facts(|event| {
+        if let Event::GroupOverridesChanged(fact) = event {
+            fact.overrides
+                .retain(|(key, _)| key != "errors.deadletterqueue.topic.name");
+            fact.overrides
+                .push(("errors.deadletterqueue.topic.name".into(), "dlq.jobs".into()));
+        }
+    });
+    let findings = findings(&text, with_topic);
+    let first = |check| {
+        findings
+            .kept()
+            .iter()
+            .filter(|one| one.check == check)
+            .min_by_key(|one| one.at)
+            .unwrap()
+    };
+    let missing = first(Check::MissingDeadLetter);
+    assert!(
+        missing.ruling == Ruling::Violation && missing.at < first(Check::LostWrite).at,
+        "{missing:#?}"
+    );
+}
+
 /// The members that write outputs, judged from the wire as a pipeline.
 fn pipeline() -> String {
     let lines = QUEUE.lines().filter(|line| !line.contains("slow"));

@@ -10,6 +10,7 @@ use super::messages::offsets;
 use super::record::{Action, Ending, Record, is_finished};
 use super::stored::Stored;
 use crate::history::{At, SimTime};
+use crate::model::records::Committed;
 use crate::model::{Evidence, Harm, Model, Nodes, Notes, Partition, Scene, grown};
 use crate::verdict::{Check, Count, Ruling, Unit, Weakness};
 
@@ -152,6 +153,15 @@ impl SharePartition {
         }
     }
 
+    /// The record that the group's state for an offset is about. After a loss, the log may have another one there.
+    pub fn committed(&self, model: &Model, offset: Offset) -> Option<Committed> {
+        let ledger = &self.log(model).ledger;
+        let fetched = self.record(offset).and_then(Record::fetched);
+        fetched
+            .and_then(|at| ledger.held_at(offset, at))
+            .or_else(|| ledger.at(offset))
+    }
+
     /// Continues a sentence about a record with its ending.
     pub fn describe(&self, offset: Offset, ending: Ending) -> String {
         match ending {
@@ -288,7 +298,7 @@ impl SharePartition {
         text: impl FnOnce() -> String,
     ) {
         let log = self.log(model);
-        let uid = log.ledger.at(offset).and_then(|record| record.uid);
+        let uid = self.committed(model, offset).and_then(|record| record.uid);
         let count = Count::record(uid.filter(|_| check.unit() == Unit::Records));
         let Scene { at, nodes, .. } = *scene;
         scene.rule_counting(check, ruling, shape, &Notes::default(), count, || {

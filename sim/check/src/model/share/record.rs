@@ -94,6 +94,22 @@ impl Record {
         acquisitions.rfind(|at| at.time <= until)
     }
 
+    /// When a leader last read it from the log, if it is finished. An aborted record is archived without being acquired.
+    pub(super) fn fetched(&self) -> Option<At> {
+        let (finished, _) = self.ending?;
+        let is_fetch = |step: &&Step| {
+            matches!(
+                step.action,
+                Action::Changed {
+                    cause: RecordCause::Acquired { .. } | RecordCause::Aborted,
+                    ..
+                }
+            )
+        };
+        let mut fetches = self.steps.iter().filter(is_fetch).map(|step| step.at);
+        Some(fetches.rfind(|at| *at <= finished).unwrap_or(finished))
+    }
+
     pub(super) fn add(&mut self, at: At, node: NodeId, action: Action) {
         self.steps.push(Step { at, node, action });
     }
