@@ -10,6 +10,8 @@ use wildmatch::WildMatch;
 /// One `-E`.
 #[derive(Clone, Debug)]
 pub struct Filter {
+    /// As it was typed.
+    pub text: String,
     /// Whether it begins with `!`: what it means is left out.
     excludes: bool,
     means: Means,
@@ -50,7 +52,11 @@ impl FromStr for Filter {
             None if term.contains(['*', '?']) => Means::Name(WildMatch::new(term)),
             None => Means::Name(WildMatch::new(&format!("*{term}*"))),
         };
-        Ok(Filter { excludes, means })
+        Ok(Filter {
+            text: text.to_owned(),
+            excludes,
+            means,
+        })
     }
 }
 
@@ -79,6 +85,13 @@ pub fn selects(filters: &[Filter], scenario: &Scenario) -> bool {
     let (leave_out, take): (Vec<&Filter>, Vec<&Filter>) = filters.iter().partition(|filter| filter.excludes);
     let is_meant = |filters: &[&Filter]| filters.iter().any(|filter| filter.means(scenario));
     (take.is_empty() || is_meant(&take)) && !is_meant(&leave_out)
+}
+
+/// The filters that should add scenarios to those `selected`, and add none. One that leaves out need not match, since
+/// it hides no failure then.
+pub fn unused<'a>(filters: &[Filter], selected: impl Iterator<Item = &'a Scenario> + Clone) -> Vec<Filter> {
+    let is_unused = |filter: &&Filter| !filter.excludes && !selected.clone().any(|scenario| filter.means(scenario));
+    filters.iter().filter(is_unused).cloned().collect()
 }
 
 /// The way out when `typed` filters select none of `names`.

@@ -18,7 +18,7 @@ use sim_scenario::toml_file::error::ScenarioError;
 use super::args::live::LiveArgs;
 use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, places};
 use super::exit::Exit;
-use super::filter::{Filter, nothing_selected_hint, selects};
+use super::filter::{Filter, nothing_selected_hint, selects, unused};
 use super::grid::{self, Cells, GridError};
 use super::overrides::{OverrideError, Overrides};
 use super::shard::Shard;
@@ -152,9 +152,11 @@ pub enum PlanError {
     /// `A..A`.
     #[error("the range of seeds {0}..{0} is empty")]
     NoSeeds(u64),
-    /// No scenario is what the filters mean.
-    #[error("no scenario is selected: the filters mean none of {}", counted(*.among as u64, "scenario"))]
+    /// A filter selects no scenario, or the filters together leave none.
+    #[error("no scenario is selected by {filters}, among {}", counted(*.among as u64, "scenario"))]
     NoneSelected {
+        /// The filters that select nothing, as flags.
+        filters: String,
         /// How many scenarios there are.
         among: usize,
         /// The way out.
@@ -429,12 +431,18 @@ fn sweep_plan(selected: Vec<Loaded>, (mode, seeds): Seeds, args: &SweepArgs, out
 /// The scenarios that the filters mean.
 ///
 /// # Errors
-/// When there are scenarios, and the filters mean none of them.
+/// When there are scenarios, and one of the filters, or all together, select none of them.
 pub fn selected(mut scenarios: Vec<Loaded>, filters: &[Filter]) -> Result<Vec<Loaded>, PlanError> {
     let names: Vec<String> = scenarios.iter().map(|loaded| loaded.scenario.name.clone()).collect();
     scenarios.retain(|loaded| selects(filters, &loaded.scenario));
-    if scenarios.is_empty() && !names.is_empty() {
+    let unused = unused(filters, scenarios.iter().map(|loaded| &loaded.scenario));
+    if (scenarios.is_empty() || !unused.is_empty()) && !names.is_empty() {
+        let blamed = if unused.is_empty() { filters } else { &unused };
+        let flags = blamed
+            .iter()
+            .map(|filter| format!("`-E {}`", reports::escape::shell_word(&filter.text)));
         return Err(PlanError::NoneSelected {
+            filters: Vec::from_iter(flags).join(" or "),
             among: names.len(),
             hint: nothing_selected_hint(filters, &names),
         });

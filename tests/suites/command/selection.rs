@@ -24,6 +24,7 @@ fn filters_select_by_name_and_check(place: &Place) {
         ("-E !kill", &["durability/losses", "groups/nemesis"]),
         ("--filter kill --filter !groups", &["durability/kill"]),
         ("-E check:lost-write", &["durability/losses", "groups/kill"]),
+        ("-E losses -E !absent", &["durability/losses"]),
         ("-E check:duplicate", &["groups/nemesis"]),
         ("-E !check:lost-write", &["durability/kill", "groups/nemesis"]),
     ] {
@@ -48,12 +49,16 @@ fn filters_that_mean_nothing_say_so(place: &Place) {
         (
             "-E nemisis",
             4,
-            "error: no scenario is selected: the filters mean none of 4 scenarios\n  hint: did you mean `nemesis`?\n",
+            "error: no scenario is selected by `-E nemisis`, among 4 scenarios\n  hint: did you mean `nemesis`?\n",
         ),
+        ("-E kill -E nemisis", 4, "selected by `-E nemisis`, among"),
+        ("-E kill -E check:panic", 4, "selected by `-E check:panic`, among"),
+        ("-E losses -E nemesis -E !groups", 4, "selected by `-E nemesis`, among"),
+        ("-E !i", 4, "selected by `-E '!i'`, among"),
         (
             "-E kill -E !kill",
             4,
-            "error: no scenario is selected: the filters mean none of 4 scenarios\n  hint: `trial list` lists the \
+            "error: no scenario is selected by `-E kill`, among 4 scenarios\n  hint: `trial list` lists the \
              scenarios; a filter that begins with `!` leaves out what another takes\n",
         ),
         (
@@ -63,7 +68,7 @@ fn filters_that_mean_nothing_say_so(place: &Place) {
         ),
         ("-E !", 64, "a filter is a part of a scenario's name"),
     ] {
-        for verb in ["run scenarios", "list"] {
+        for verb in ["run scenarios", "list", "hunt scenarios --trials 1", "mutate scenarios"] {
             let said = place.trial(&format!("{verb} {filter}")).ended(exit);
             assert!(said.err.contains(expected), "{filter}: {}", said.err);
         }

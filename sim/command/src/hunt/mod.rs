@@ -62,8 +62,8 @@ enum Error {
     Plan(#[from] PlanError),
     #[error("{0}\n  hint: give a folder that `trial hunt` or `trial merge` of this version has written")]
     Load(CorpusError),
-    #[error("there is no fault to try\n  hint: a hunt without `--only-faults` and `--skip-faults` lists the kinds")]
-    NoneSelected,
+    #[error("there is no fault to try{0}\n  hint: a hunt without `--only-faults` and `--skip-faults` lists the kinds")]
+    NoneSelected(String),
     #[error(transparent)]
     Known(#[from] KnownError),
     #[error(transparent)]
@@ -280,6 +280,7 @@ fn derive(
     let (shard, shards) = args.shard.unwrap_or(Shard::WHOLE).numbers();
     let mut failed = 0;
     let mut unselected = 0;
+    let mut unused_words = Vec::from_iter(&args.only_faults);
     let mut first_pass = FirstPass::default();
     for (index, Loaded { scenario, .. }) in scenarios.iter().enumerate() {
         let name = terminal(&scenario.name);
@@ -311,6 +312,7 @@ fn derive(
                 wall,
             } => {
                 first_pass.add(&search, wall);
+                unused_words.retain(|kinds| !search.kinds().any(|kind| kinds.contains(kind)));
                 if let Clients::VirtualTime(executor) = &mut backend.clients
                     && !unused.is_empty()
                 {
@@ -322,7 +324,12 @@ fn derive(
         voice.flush();
     }
     if unselected == scenarios.len() {
-        return Err(Error::NoneSelected);
+        return Err(Error::NoneSelected(String::new()));
+    }
+    // The missing kinds may apply to a scenario that has failed, or that was not reached.
+    if !unused_words.is_empty() && failed == 0 && !backend.is_stopped() {
+        let kinds = Vec::from_iter(unused_words.into_iter().flatten().copied());
+        return Err(Error::NoneSelected(format!(" among {}", kinds.join(", "))));
     }
     first_pass.announce(backend.threads as u32 * u32::from(shards), budget, voice);
     // A failure of a warm trial needs a cold one too, for which there would be no time.
@@ -410,7 +417,7 @@ impl Error {
     fn report(self, voice: &mut Voice) -> Exit {
         let (text, exit) = match &self {
             Error::Plan(error) => (error.render(voice.terminal), error.exit()),
-            Error::Load(_) | Error::Known(_) | Error::NoneSelected => (format!("error: {self}"), Exit::Usage),
+            Error::Load(_) | Error::Known(_) | Error::NoneSelected(_) => (format!("error: {self}"), Exit::Usage),
             Error::Save(_) | Error::Keep(_) | Error::Publish(_) => (format!("error: {self}"), Exit::Internal),
         };
         voice.report(text);

@@ -130,6 +130,11 @@ impl Search {
         self.attempts.len()
     }
 
+    /// The name of the kind of each single fault.
+    pub fn kinds(&self) -> impl Iterator<Item = &'static str> {
+        self.attempts.iter().map(|attempt| attempt.kind.name())
+    }
+
     /// The number of trials that try every kind once, and their estimated cost in runs without faults.
     #[must_use]
     pub fn first_pass(&self) -> (usize, f64) {
