@@ -179,16 +179,23 @@ fn released_shards_do_not_mix_with_new_ones(place: &Place) {
 
 /// The verdicts of another build are not taken over: each seed is run, and counted, once.
 fn released_sweep_is_completed(place: &Place) {
-    restore(place, &["sweep/sweep.jsonl"]);
-    let finished = json(data("sweep/sweep.jsonl"))["to"].as_u64().expect("a seed");
+    for folder in ["sweep", "sweep-0.12.0"] {
+        assert_sweep_is_completed(place, folder);
+    }
+}
+
+fn assert_sweep_is_completed(place: &Place, folder: &str) {
+    let state = format!("{folder}/sweep.jsonl");
+    restore(place, &[&state]);
+    let finished = json(data(&state))["to"].as_u64().expect("a seed");
     let end = finished + 5;
     let said = real(
         place,
-        &format!("run scenarios/calm.toml --seeds 0..{end} --out sweep --json"),
+        &format!("run scenarios/calm.toml --seeds 0..{end} --out {folder} --json"),
     )
     .ended(0);
     let seeds: Vec<_> = said.json().iter().map(|line| line["seed"].as_u64()).collect();
     assert_eq!(seeds, (0..end).map(Some).collect::<Vec<_>>());
     assert!(said.err.contains(&format!(" {end} trials")), "{}", said.err);
-    assert!(!place.0.join("sweep/sweep.jsonl").exists());
+    assert!(!place.0.join(state).exists());
 }

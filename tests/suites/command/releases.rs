@@ -30,16 +30,20 @@ pub const TESTS: &[(&str, Test)] = tests![
     released_0_9_files_open_whole,
     released_0_10_files_open_whole,
     released_0_11_files_open_whole,
+    released_0_12_files_open_whole,
     released_0_10_drill_opens_whole_and_serves_as_a_baseline,
     released_0_11_drill_opens_whole_and_serves_as_a_baseline,
+    released_0_12_drill_opens_whole_and_serves_as_a_baseline,
     released_0_10_run_opens_whole_and_serves_as_a_baseline,
     released_0_11_run_opens_whole_and_serves_as_a_baseline,
+    released_0_12_run_opens_whole_and_serves_as_a_baseline,
     released_0_9_run_opens_whole_and_serves_as_a_baseline,
     released_0_7_recording_in_virtual_time_keeps_its_verdict,
     released_0_8_recording_in_virtual_time_keeps_its_verdict,
     released_0_9_recording_in_virtual_time_keeps_its_verdict,
     released_0_10_recording_in_virtual_time_keeps_its_verdict,
     released_0_11_recording_in_virtual_time_keeps_its_verdict,
+    released_0_12_recording_in_virtual_time_keeps_its_verdict,
     released_recordings_with_a_database_keep_their_findings,
 ];
 
@@ -52,11 +56,13 @@ pub const SERVICE_TESTS: &[(&str, Test)] = tests![
     released_0_9_hunt_with_derived_faults_resumes,
     released_0_10_hunt_with_derived_faults_resumes,
     released_0_11_hunt_with_derived_faults_resumes,
+    released_0_12_hunt_with_derived_faults_resumes,
     released_0_10_known_findings_are_still_accepted,
     released_0_11_known_findings_are_still_accepted,
+    released_0_12_known_findings_are_still_accepted,
 ];
 
-const VERSIONS: [&str; 6] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"];
+const VERSIONS: [&str; 7] = ["0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0"];
 /// The binary of the release, to write the latest archive with.
 const FREEZE: &str = "TRIAL_FREEZE_COMMAND";
 
@@ -448,12 +454,23 @@ fn released_0_11_files_open_whole(place: &Place) {
     assert_opens_whole(place, "share/queue/0", &["timeline"]);
 }
 
+fn released_0_12_files_open_whole(place: &Place) {
+    assert_files_open_whole(place, "0.12.0", "why/duplicates/0/shrunk");
+    assert_opens_whole(place, "why/duplicates/0", &["timeline"]);
+    assert_opens_whole(place, "share/queue/0", &["timeline"]);
+}
+
 fn released_0_10_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
     assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
 }
 
 fn released_0_11_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
     assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.11.0");
+    assert!(place.text("merged/runbook.md").contains("acks=all"));
+}
+
+fn released_0_12_drill_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    assert_drill_opens_whole_and_serves_as_a_baseline(place, "0.12.0");
     assert!(place.text("merged/runbook.md").contains("acks=all"));
 }
 
@@ -485,9 +502,17 @@ fn released_0_10_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
     assert_run_opens_whole_and_serves_as_a_baseline(place, "0.10.0");
 }
 
-/// A later release may measure times and rates differently, and then does not compare them. Counts keep their meaning.
 fn released_0_11_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
-    assert_run_opens_whole(place, "0.11.0");
+    assert_run_opens_whole_and_its_counts_compare(place, "0.11.0");
+}
+
+fn released_0_12_run_opens_whole_and_serves_as_a_baseline(place: &Place) {
+    assert_run_opens_whole_and_its_counts_compare(place, "0.12.0");
+}
+
+/// A later release may measure times and rates differently, and then does not compare them. Counts keep their meaning.
+fn assert_run_opens_whole_and_its_counts_compare(place: &Place, version: &str) {
+    assert_run_opens_whole(place, version);
     let selection = |folder: &str| stored(place, &format!("{folder}/summary.json"))["selection"].take();
     assert!(selection("seeds").is_string());
     assert_eq!(selection("seeds"), selection("merged"));
@@ -594,6 +619,10 @@ fn released_0_11_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
     assert_recording_keeps_its_verdict(place, "0.11.0");
 }
 
+fn released_0_12_recording_in_virtual_time_keeps_its_verdict(place: &Place) {
+    assert_recording_keeps_its_verdict(place, "0.12.0");
+}
+
 fn released_recordings_with_a_database_keep_their_findings(place: &Place) {
     // Databases came with 0.8.0.
     for version in &VERSIONS[2..] {
@@ -666,6 +695,11 @@ fn released_0_11_hunt_with_derived_faults_resumes(place: &Place) {
 }
 
 #[cfg(virtual_time)]
+fn released_0_12_hunt_with_derived_faults_resumes(place: &Place) {
+    assert_hunt_resumes(place, "0.12.0");
+}
+
+#[cfg(virtual_time)]
 fn released_0_10_known_findings_are_still_accepted(place: &Place) {
     assert_known_findings_are_accepted(place, "0.10.0");
 }
@@ -673,6 +707,11 @@ fn released_0_10_known_findings_are_still_accepted(place: &Place) {
 #[cfg(virtual_time)]
 fn released_0_11_known_findings_are_still_accepted(place: &Place) {
     assert_known_findings_are_accepted(place, "0.11.0");
+}
+
+#[cfg(virtual_time)]
+fn released_0_12_known_findings_are_still_accepted(place: &Place) {
+    assert_known_findings_are_accepted(place, "0.12.0");
 }
 
 #[cfg(virtual_time)]

@@ -17,13 +17,14 @@ use tests::json::assert_keeps_values;
 use crate::data;
 
 /// Each of these is unpacked over those before it.
-const ARCHIVES: [&str; 6] = [
+const ARCHIVES: [&str; 7] = [
     "scenario-files-0.6.0.json.gz",
     "scenario-files-0.7.0.json.gz",
     "scenario-files-0.8.0.json.gz",
     "scenario-files-0.9.0.json.gz",
     "scenario-files-0.10.0.json.gz",
     "scenario-files-0.11.0.json.gz",
+    "scenario-files-0.12.0.json.gz",
 ];
 /// A folder of scenarios to write the latest archive from.
 const FREEZE: &str = "TRIAL_FREEZE_SCENARIOS";
@@ -66,10 +67,15 @@ fn every_scenario_file_of_0_10_means_the_same() {
 
 #[test]
 fn every_scenario_file_of_0_11_means_the_same() {
+    assert_same_meaning(&ARCHIVES[..6], 20);
+}
+
+#[test]
+fn every_scenario_file_of_0_12_means_the_same() {
     if let Some(folder) = std::env::var_os(FREEZE) {
         freeze(Path::new(&folder));
     }
-    assert_same_meaning(&ARCHIVES, 20);
+    assert_same_meaning(&ARCHIVES, 30);
 }
 
 fn read(archive: &str) -> BTreeMap<String, Frozen> {
