@@ -139,7 +139,10 @@ fn latest_skips_on_new_partitions() {
                 "at = '20s', create_partitions = { topic = 't', partitions = 4 }",
             ),
         ],
-        &[&[("workers", "consumer = {}")], &[("producers", "stop = '10s'")]],
+        &[
+            &[("workers", "consumer = { 'auto.offset.reset' = 'earliest' }")],
+            &[("producers", "stop = '10s'")],
+        ],
     );
 }
 
@@ -246,12 +249,22 @@ fn compaction_that_never_happens() {
 fn retention_that_comes_too_late_or_too_early() {
     let short = ("topics", "config = { 'retention.ms' = 40000, 'segment.ms' = 5000 }");
     let often = ("cluster", "config = { 'log.retention.check.interval.ms' = 5000 }");
-    warns("retention check within `duration`", &[short], &[&[often]]);
+    warns("no later retention check", &[short], &[&[often]]);
     warns(
         "misses records",
-        &[short, often, ("workers", "start = '55s'")],
         &[
-            &[("workers", "start = '20s'")],
+            short,
+            often,
+            (
+                "workers",
+                "start = '55s', consumer = { 'auto.offset.reset' = 'earliest' }",
+            ),
+        ],
+        &[
+            &[(
+                "workers",
+                "start = '20s', consumer = { 'auto.offset.reset' = 'earliest' }",
+            )],
             &[("topics", "config = { 'retention.ms' = 40000 }")],
         ],
     );

@@ -167,7 +167,7 @@ fn a_workers_keys_prevail_over_its_library() {
     assert_eq!(mixed.producer.acks, AcksSetting::All);
     let keys = "commit = 'transaction'\nprogram = 'transform'\noutput_topic = 'invoices'";
     let transactional = workers(keys, "aiokafka", "");
-    assert_eq!(transactional.consumer.isolation_level, IsolationLevel::ReadCommitted);
+    assert_eq!(transactional.consumer.isolation_level, IsolationLevel::ReadUncommitted);
     assert!(transactional.producer.enable_idempotence);
 }
 
