@@ -163,7 +163,7 @@ fn dropping_records_meets_no_bound(place: &Place) {
 }
 
 fn a_fault_must_touch_work(place: &Place) {
-    let scenario = PAYMENTS.replace("count = 2,", "count = 3,");
+    let scenario = PAYMENTS.replace("count = 2,", "count = 3,") + "cluster.brokers = 5";
     let ends = |fault: &str, settings: &str| {
         place.write(
             "a.toml",
@@ -177,7 +177,7 @@ fn a_fault_must_touch_work(place: &Place) {
     assert_eq!(idle.len(), 1);
     idle[0].prints("fault 1 (pause): its target had no work");
 
-    let placed = "cluster.brokers=5 topics.payments.replicas=[[1,2,4],[2,4,1]] workers=[]";
+    let placed = "topics.payments.replicas=[[1,2,4],[2,4,1]] workers=[]";
     ends("kill = 'broker 4'", placed).ended(0);
     ends("kill = 'broker 5'", placed)
         .ended(2)

@@ -19,7 +19,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_budget_of_trials_gives_one_hunt_on_any_number_of_threads,
     mutated_cases_are_ordinary_files_within_the_limits_of_their_nemesis,
     a_hunt_resumes_without_repeating_trials,
-    a_users_hunt_prints_no_coverage_and_warns_without_faults,
+    a_users_hunt_prints_no_coverage_and_needs_faults,
     a_defect_of_the_model_does_not_end_a_hunt,
     shards_run_different_trials_and_merge,
     a_corpus_of_format_1_is_mutated,
@@ -138,15 +138,14 @@ fn a_hunt_resumes_without_repeating_trials(place: &Place) {
     assert_eq!(trials_in(place, "h"), 8);
 }
 
-fn a_users_hunt_prints_no_coverage_and_warns_without_faults(place: &Place) {
+fn a_users_hunt_prints_no_coverage_and_needs_faults(place: &Place) {
     let said = hunt(place, "--trials 2 --out h").ended(0);
     assert!(!said.out.contains("reached"), "{}", said.out);
-    assert!(!said.err.contains("has no faults"), "{}", said.err);
     assert!(read(place, "h/hunt.json")["coverage"]["marks"][0].is_string());
 
     place.write("calm.toml", &SCENARIO.replace("nemesis", "# nemesis"));
-    let said = place.real("hunt calm.toml --trials 2").ended(0);
-    assert!(said.err.contains("warning: calm has no faults"), "{}", said.err);
+    let said = place.real("hunt calm.toml --trials 2").ended(2);
+    said.prints("not checked: calm: fault nemesis: the hunt had no fault to try");
 }
 
 fn shards_run_different_trials_and_merge(place: &Place) {

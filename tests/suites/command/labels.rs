@@ -18,7 +18,7 @@ fn labels_blame_a_group_for_overload_but_not_for_records_without_a_key(place: &P
         workers = [{ name = 'crawler', count = 4, topics = ['urls'], processing = '100ms' }]";
     place.write("s.toml", scenario);
     let said = place.real("run s.toml --seeds 0..6").ended(0);
-    said.prints("go to one partition at a time");
+    place.real("lint s.toml").prints("go to one partition at a time");
     assert!(!said.out.contains("cannot keep up"), "{}", said.out);
 
     // These can process 17 records a second.
@@ -28,7 +28,12 @@ fn labels_blame_a_group_for_overload_but_not_for_records_without_a_key(place: &P
         assert!(line.to_string().contains(r#""overloaded_trials":1"#), "{line}");
     }
     said.prints("crawler cannot keep up");
-    assert!(!said.err.contains("one partition at a time"), "{}", said.err);
+    let said = place.real("lint s.toml");
+    assert!(
+        !format!("{}{}", said.out, said.err).contains("one partition at a time"),
+        "{}",
+        said.err
+    );
 }
 
 fn labels_name_idle_retention_and_the_backlog_of_a_late_group(place: &Place) {
@@ -36,7 +41,7 @@ fn labels_name_idle_retention_and_the_backlog_of_a_late_group(place: &Place) {
         cluster = { config = { 'log.retention.check.interval.ms' = 5000 } }
         topics = [{ name = 'events', partitions = 1, config = { 'retention.ms' = 20000 } }]
         producers = [{ name = 'app', topic = 'events', rate = 5 }]
-        workers = [{ name = 'replay', topics = ['events'], start = '60s' }]";
+        workers = [{ name = 'replay', topics = ['events'], start = '60s', consumer = { 'auto.offset.reset' = 'earliest' } }]";
     let run = |scenario: &str| {
         place.write("s.toml", scenario);
         let said = place.real("run s.toml --seed 0 --json --no-keep").ended(0);
@@ -45,13 +50,18 @@ fn labels_name_idle_retention_and_the_backlog_of_a_late_group(place: &Place) {
     };
     let (backlog, said) = run(scenario);
     assert!((270..370).contains(&backlog.unwrap()), "{backlog:?}");
-    said.prints("retention deletes nothing")
-        .prints("lower `segment.ms`")
-        .prints(&format!("replay started {} records behind", backlog.unwrap()));
+    said.prints(&format!("replay started {} records behind", backlog.unwrap()));
+    let lint = || place.real("lint s.toml");
+    lint().prints("retention deletes nothing").prints("lower `segment.ms`");
 
-    let (backlog, said) = run(&scenario.replace("20000", "20000, 'segment.ms' = 5000"));
+    let (backlog, _) = run(&scenario.replace("20000", "20000, 'segment.ms' = 5000"));
     assert!((80..200).contains(&backlog.unwrap()), "{backlog:?}");
-    assert!(!said.err.contains("deletes nothing"), "{}", said.err);
+    let said = lint();
+    assert!(
+        !format!("{}{}", said.out, said.err).contains("deletes nothing"),
+        "{}",
+        said.err
+    );
     assert_eq!(run(&scenario.replace("'60s'", "'0s'")).0, None);
 }
 
@@ -61,7 +71,7 @@ fn labels_blame_a_fault_for_a_late_backlog_only_if_it_added_to_it(place: &Place)
             "duration = '120s'
             topics = [{{ name = 'events', partitions = 1 }}]
             producers = [{{ name = 'app', topic = 'events', rate = 10 }}]
-            consumers = [{{ name = 'replay', topic = 'events', start = '90s' }}]
+            consumers = [{{ name = 'replay', topic = 'events', start = '90s', config = {{ 'auto.offset.reset' = 'earliest' }} }}]
             faults = [{{ at = '20s', for = '{length}', {target} }}]"
         );
         place.write("s.toml", &scenario);

@@ -357,7 +357,7 @@ fn play_says_when_a_forbid_is_met_by_luck(place: &Place) {
     assert!(!notes(&Value::Null).contains("does not promise"));
     let hasty = notes(&set("producer shop", "acks", "1"));
     assert!(
-        hasty.contains("no record was lost, but acks=1 in shop does not promise that"),
+        hasty.contains("not checked: forbid lost: acks=1 in shop does not promise that"),
         "{hasty}"
     );
 }

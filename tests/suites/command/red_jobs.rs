@@ -82,7 +82,7 @@ fn the_advice_about_a_nemesis_helps(place: &Place) {
         topics = [{ name = 'orders', partitions = 3 }]
         producers = [{ name = 'shop', topic = 'orders', rate = 10, keys = { distribution = 'uniform', count = 50 } }]
         consumers = [{ name = 'billing', topic = 'orders' }]
-        nemesis = { start = '5s', interval = '4s' }",
+        nemesis = { start = '5s', stop = '30s', interval = '4s' }",
     );
     let first = crate::place::unwrapped(&place.real("run s.toml --seeds 0..4 --no-keep").ended(0).out);
     let (_, advice) = first.split_once("stop it earlier (try `").expect(&first);

@@ -64,7 +64,11 @@ fn a_warm_start_leaves_no_backlog_in_any_kind_of_group(place: &Place) {
 fn a_warm_start_moves_no_fault_and_awaits_no_late_group(place: &Place) {
     let (_, record) = run(place, "", "");
     assert_eq!((record.faults[0].from, record.healed_at), (38.0, Some(40.0)));
-    let (out, late) = run(place, "start = '10s'", "");
+    let (out, late) = run(
+        place,
+        "start = '10s'\nconsumer = { 'auto.offset.reset' = 'earliest' }",
+        "",
+    );
     assert!(!out.contains("warning"), "{out}");
     assert!(load_start(&late) < 4.0 && highest_lag(&late) > 50);
 }
@@ -76,7 +80,7 @@ fn a_warm_start_that_cannot_wait_says_why(place: &Place) {
         ("--set producers.shop.stop=8s", "half of a producer's time", 4.0),
         (never_forms, "half of a producer's time", 20.0),
     ] {
-        let (out, record) = run(place, "", flags);
+        let (out, record) = run(place, "", &format!("--verbose {flags}"));
         let warning = format!("`warm_start` stopped waiting for group billing because {cause}");
         assert!(out.contains(&warning), "{flags}: {out}");
         assert!((start..start + 1.0).contains(&load_start(&record)), "{flags}");
