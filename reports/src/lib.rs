@@ -42,6 +42,8 @@ pub mod curves;
 pub mod demands;
 pub mod details;
 pub mod diagnosis;
+#[doc(hidden)]
+pub mod encoding;
 pub mod escape;
 pub mod faults;
 pub mod figures;
@@ -56,6 +58,8 @@ pub mod plot;
 pub mod record;
 pub mod requirements;
 pub mod run;
+#[doc(hidden)]
+pub mod secrets;
 pub mod summary;
 #[doc(hidden)]
 pub mod table;

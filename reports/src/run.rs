@@ -153,11 +153,11 @@ impl RunSummary {
     /// When it is not there, or is none.
     pub fn load(folder: &Path) -> Result<RunSummary, RunError> {
         let path = folder.join(FILE);
-        let text = match whole::read(&path) {
+        let text = match crate::encoding::read(&path) {
             Ok(text) => text,
             Err(cause) => return Err(RunError::Read { path, cause }),
         };
-        match serde_json::from_slice::<RunSummary>(&text) {
+        match serde_json::from_str::<RunSummary>(&text) {
             Ok(summary) if summary.schema_version > SCHEMA_VERSION => Err(RunError::Newer {
                 path,
                 version: summary.schema_version,

@@ -1,5 +1,5 @@
 //! The one writer of output files. A file is there whole or not at all, and replaces only one that Trial wrote and
-//! nobody has edited.
+//! nobody has edited. Secrets are redacted on the way.
 //!
 //! Each folder lists the checksums of the files that were written to it, in a hidden file. A file that is not listed is
 //! recognised by its beginning, because older releases kept no list, and CI artifacts often leave out hidden files.
@@ -11,8 +11,8 @@ mod output;
 #[cfg(test)]
 mod tests;
 
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 #[doc(hidden)]
 pub use self::{
@@ -20,16 +20,6 @@ pub use self::{
     format::Format,
     output::{Author, Output, create, probe},
 };
-
-/// Reads a stored file, without the byte order mark that an editor may have added.
-#[doc(hidden)]
-pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = fs::read(path)?;
-    if bytes.starts_with("\u{feff}".as_bytes()) {
-        bytes.drain(..3);
-    }
-    Ok(bytes)
-}
 
 /// Writes `bytes` to `path`, and creates its folder. A reader finds the old file or the new one, never a part of it,
 /// even if this process dies on the way.

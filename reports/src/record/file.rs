@@ -103,7 +103,7 @@ pub fn save(record: &RunRecord, path: &Path) -> Result<(), SaveError> {
 /// One for each way in which a file can be no record that this version understands; each says what to do about it.
 pub fn load(path: &Path) -> Result<RunRecord, LoadError> {
     let path = path.to_owned();
-    let text = match crate::whole::read(&path) {
+    let text = match crate::encoding::read(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(LoadError::Missing { path }),
         Err(source) => return Err(LoadError::Io { path, source }),
@@ -112,7 +112,7 @@ pub fn load(path: &Path) -> Result<RunRecord, LoadError> {
     let Version {
         schema_version: found,
         build,
-    } = match serde_json::from_slice(&text) {
+    } = match serde_json::from_str(&text) {
         Ok(version) => version,
         Err(source) if source.is_data() => return Err(LoadError::NotARecord { path, source }),
         Err(source) => return Err(LoadError::NotJson { path, source }),
@@ -120,7 +120,7 @@ pub fn load(path: &Path) -> Result<RunRecord, LoadError> {
     if found > SCHEMA_VERSION {
         return Err(LoadError::Newer { path, found, build });
     }
-    let record: RunRecord = match serde_json::from_slice(&text) {
+    let record: RunRecord = match serde_json::from_str(&text) {
         Ok(record) => record,
         Err(source) => return Err(LoadError::NotARecord { path, source }),
     };

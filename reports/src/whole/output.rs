@@ -1,5 +1,6 @@
 //! Checks, writes and removes one output file.
 
+use std::borrow::Cow;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
@@ -9,6 +10,7 @@ use tempfile::{NamedTempFile, TempPath};
 use super::checksums::{Checksums, checksum};
 use super::format::Format;
 use crate::escape::printable;
+use crate::secrets::redact;
 
 /// Whose content a file has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -107,10 +109,10 @@ impl Output {
 
     /// See [`write`](super::write).
     pub fn write(&self, bytes: &[u8]) -> io::Result<()> {
-        self.write_with(|out| out.write_all(bytes))
+        self.write_with(|out| out.write_all(&self.redacted(bytes)))
     }
 
-    /// The same for content that `fill` writes piece by piece.
+    /// The same for content that `fill` writes piece by piece, and that is not redacted.
     pub fn write_with(&self, fill: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()>) -> io::Result<()> {
         if self.is_stream {
             return filled(&self.open_to_append()?, fill);
@@ -143,7 +145,8 @@ impl Output {
         let is_listed = list.is_unchanged(self.name()) == Some(true);
         let mut file = self.open_to_append()?;
         let length = file.metadata()?.len();
-        file.write_all(bytes).inspect_err(|_| drop(file.set_len(length)))?;
+        file.write_all(&self.redacted(bytes))
+            .inspect_err(|_| drop(file.set_len(length)))?;
         if is_listed {
             list.expect(self.name(), &self.path);
             list.save()?;
@@ -170,6 +173,18 @@ impl Output {
         fs::create_dir_all(folder_of(to))?;
         fs::rename(&self.path, to)?;
         self.remove()
+    }
+
+    /// A scenario, also one in a hunt's corpus, has placeholders for its secrets. It must run as it is, even if one of
+    /// its other values was taken for a secret.
+    fn redacted<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+        let has_scenario = self.format == Format::Shrunk
+            || self.path.ends_with("hunt.json")
+            || self.path.extension().is_some_and(|extension| extension == "toml");
+        match str::from_utf8(bytes).ok().filter(|_| !has_scenario).map(redact) {
+            Some(Cow::Owned(text)) => text.into_bytes().into(),
+            _ => bytes.into(),
+        }
     }
 
     fn open_to_append(&self) -> io::Result<File> {

@@ -1,3 +1,4 @@
+use std::fs;
 use std::io::{ErrorKind, Write as _};
 
 use super::*;
@@ -14,6 +15,18 @@ fn names(folder: &Path) -> Vec<String> {
     let mut names = Vec::from_iter(entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()));
     names.sort();
     names
+}
+
+#[test]
+fn redacts_secrets_but_changes_no_scenario() {
+    let dir = scratch("whole-redacts");
+    crate::secrets::hide("Wq4-made-up");
+    for name in ["summary.md", "scenario.toml"] {
+        write(&dir.join(name), b"a Wq4-made-up").unwrap();
+    }
+    Output::at(&dir.join("summary.md")).append(b" b Wq4-made-up").unwrap();
+    assert_eq!(text(&dir.join("summary.md")), "a [redacted] b [redacted]");
+    assert_eq!(text(&dir.join("scenario.toml")), "a Wq4-made-up");
 }
 
 #[test]

@@ -82,8 +82,8 @@ impl Bands {
         let mut bands = Bands::default();
         for folder in folders {
             let path = folder.as_ref().join(FILE);
-            let part = match whole::read(&path) {
-                Ok(bytes) => Bands::parse(&bytes),
+            let part = match reports::encoding::read(&path) {
+                Ok(text) => Bands::parse(text.as_bytes()),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => Err(error.to_string()),
             };

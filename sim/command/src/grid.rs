@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use reports::escape::printable;
 use reports::summary::Cell;
 use sim_engine::load::files::Loaded;
+use sim_scenario::secrets::masked_assignment;
 use sim_scenario::toml_file::assignment::Assignment;
 
 use super::overrides::Overrides;
@@ -28,6 +29,8 @@ pub enum GridError {
     RepeatedKey(String),
     #[error("`time` cannot be varied, because all trials of a run use the same kind of clock")]
     Time,
+    #[error("`{}` cannot be varied, because its values are secrets and would name the results", printable(.0))]
+    Secret(String),
 }
 
 impl GridError {
@@ -36,6 +39,7 @@ impl GridError {
             GridError::TooLarge(_) => "begin with a few values that are far apart, then vary around the best",
             GridError::RepeatedKey(_) => "list all of its values in one --vary",
             GridError::Time => "run once with `--set time=virtual`, and once with `--set time=real`",
+            GridError::Secret(_) => "run once for each value, with `--set`",
         }
     }
 }
@@ -90,6 +94,9 @@ fn combinations(axes: &[Axis], fixed: &[Assignment]) -> Result<Vec<Vec<Assignmen
         let key = values[0].key();
         if key == "time" {
             return Err(GridError::Time);
+        }
+        if values.iter().any(|one| masked_assignment(one.as_str()) != one.as_str()) {
+            return Err(GridError::Secret(key.to_owned()));
         }
         if fixed.iter().chain(&combinations[0]).any(|other| other.key() == key) {
             return Err(GridError::RepeatedKey(key.to_owned()));

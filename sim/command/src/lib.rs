@@ -63,13 +63,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
-use clap::error::ErrorKind;
 
 use args::{CommandLine, Verb};
 pub use exit::Exit;
 pub use line::TrialLine;
 #[doc(hidden)]
 pub use sim_engine::sweep::{Came, Ruled, judge};
+use sim_scenario::secrets;
 pub use sim_world::panics::Panic;
 use stale::Destinations;
 pub use trial::Runner;
@@ -100,6 +100,8 @@ pub fn main_with(runner: Runner) -> ExitCode {
         return exit;
     }
     let arguments = stale::resolve_latest(std::env::args_os().collect());
+    let words = Vec::from_iter(arguments.iter().map(|word| word.to_string_lossy().into_owned()));
+    secrets::hide_in_arguments(&words);
     // Parsing loads the baseline, which may be among the results that are cleared next.
     let parsed = CommandLine::parse_with_command(&arguments);
     let destinations = Destinations::of(&arguments);
@@ -111,15 +113,28 @@ pub fn main_with(runner: Runner) -> ExitCode {
     }
     let (line, command) = match parsed {
         Ok(parsed) => parsed,
+        Err(error) if error.use_stderr() => {
+            let mut voice = voice::Voice::new(false, false);
+            let message = match voice.terminal && voice.colour() {
+                true => error.render().ansi().to_string(),
+                false => error.render().to_string(),
+            };
+            // The message may quote an invalid assignment.
+            let values = words
+                .iter()
+                .map(|word| word.trim_start_matches("--set=").trim_start_matches("--vary="));
+            voice.report(
+                values.fold(message, |message, value| match secrets::masked_assignment(value) {
+                    masked if masked == value => message,
+                    masked => message.replace(value, &masked),
+                }),
+            );
+            return voice.end(Exit::Usage).into();
+        }
         Err(error) => {
             // Help and version are answers, not mistakes. Nobody may be left to read them.
             let _ = error.print();
-            let asked = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-            return if asked {
-                Exit::AsExpected.into()
-            } else {
-                Exit::Usage.into()
-            };
+            return Exit::AsExpected.into();
         }
     };
     let seed_variable = std::env::var_os("TRIAL_SEED").map(|seed| seed.to_string_lossy().into_owned());

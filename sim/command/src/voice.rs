@@ -4,6 +4,7 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 
 use console::Term;
 use reports::escape;
+use reports::secrets::redact;
 
 use super::exit::Exit;
 
@@ -53,7 +54,7 @@ impl Voice {
             return true;
         }
         let line = serde_json::to_string(line).expect("numbers and texts are JSON");
-        self.print(&escape::json_line(&line));
+        self.print(&escape::json_line(&redact(&line)));
         self.flush();
         self.failed.is_none()
     }
@@ -67,6 +68,7 @@ impl Voice {
 
     /// GitHub workflow commands, already escaped. No other method lets one through.
     pub fn workflow_commands(&mut self, commands: &str) {
+        let commands = &*redact(commands);
         if self.json {
             self.flush();
             let _ = writeln!(io::stderr(), "{}", commands.trim_end_matches('\n'));
@@ -124,8 +126,9 @@ impl Voice {
         self.note(flushed);
     }
 
-    /// Keeps users' text from steering a terminal or a CI runner, even if the caller did not escape it.
+    /// Removes secrets, and keeps users' text from steering a terminal or a CI runner, whatever the caller has done.
     fn escaped(&self, text: &str) -> String {
+        let text = &*redact(text);
         if self.terminal || self.colour() {
             escape::terminal_styled(text)
         } else {

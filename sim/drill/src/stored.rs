@@ -1,7 +1,7 @@
 //! Reads and merges the `drill.json` of earlier drills.
 
+use std::io;
 use std::path::{Component, Path, PathBuf};
-use std::{fs, io};
 
 use serde::Deserialize;
 
@@ -38,14 +38,13 @@ impl Results {
         } else {
             path.join(FILE)
         };
-        let text = fs::read_to_string(&path).map_err(|cause| StoredError::Read(path.clone(), cause))?;
-        let text = text.trim_start_matches('\u{feff}');
+        let text = reports::encoding::read(&path).map_err(|cause| StoredError::Read(path.clone(), cause))?;
         let damaged = |cause: serde_json::Error| StoredError::Damaged(path.clone(), cause.to_string());
-        let Versioned { schema_version } = serde_json::from_str(text).map_err(damaged)?;
+        let Versioned { schema_version } = serde_json::from_str(&text).map_err(damaged)?;
         if schema_version > SCHEMA_VERSION {
             return Err(StoredError::Newer(path, schema_version));
         }
-        let results: Results = serde_json::from_str(text).map_err(damaged)?;
+        let results: Results = serde_json::from_str(&text).map_err(damaged)?;
         // A merge replaces these folders, so they must lie within its own.
         for folder in results.rows.iter().flat_map(Row::folders) {
             let parts = Vec::from_iter(Path::new(folder).components());

@@ -32,7 +32,6 @@ mod library;
 mod listeners;
 mod logged;
 mod message;
-pub mod named;
 mod origins;
 mod owner;
 pub mod patch;
@@ -67,6 +66,7 @@ use std::collections::BTreeSet;
 use cluster::Cluster;
 use file::File;
 use placement::Placement;
+use reports::encoding::{NotText, decode};
 use sim_scenario::scenario::described::Imported;
 use sim_scenario::scenario::notes::notes;
 use sim_scenario::scenario::parse::parse;
@@ -189,6 +189,17 @@ pub fn import(sources: &[Source], folder: &str, options: Options<'_>) -> Result<
     described.disks = placement.disks(&parsed.scenario.cluster.initial_ids());
     summary.extend(storage::note(&described.disks));
     text.described(&described);
+    if let Some(start) = text.toml.find(char::REPLACEMENT_CHARACTER) {
+        let malformed = sources
+            .iter()
+            .find_map(|source| Some((&*source.path, decode(&source.bytes).err()?)));
+        let (location, cause) = match malformed {
+            Some((path, cause)) => (path, cause.to_string()),
+            None => (text.location(&(start..start)), "it is not valid UTF-8".to_owned()),
+        };
+        let message = format!("a name or a value cannot be copied: {cause}");
+        return Err(vec![Message::new(location, message, NotText::HINT)]);
+    }
     Ok(Import {
         scenario: text.toml,
         summary,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::named;
+use sim_scenario::secrets::named;
 
 /// Stands for a value that cannot be resolved. Settings with it are left out.
 pub const UNRESOLVED: &str = "${}";

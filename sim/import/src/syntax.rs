@@ -55,7 +55,7 @@ pub(crate) fn without_log_prefix(line: &str) -> &str {
 
 /// Whether a text has nothing but comments.
 pub(crate) fn is_blank(text: &str) -> bool {
-    lines(text.trim_start_matches('\u{feff}')).next().is_none()
+    lines(text).next().is_none()
 }
 
 /// The name of the file's format, if it is one that is not read. Nearly any text is a valid properties file.

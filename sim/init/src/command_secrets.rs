@@ -1,8 +1,8 @@
 //! The secrets in the commands that the user gives to `init`. Its runs have them, and its files have placeholders.
 
-use sim_import::named;
 use sim_programs::portable::Values;
 use sim_scenario::scenario::{ProgramGroup, Role, Scenario};
+use sim_scenario::secrets::named;
 
 /// The programs as they are written, and the variables that their placeholders stand for.
 pub(super) fn conceal(programs: &[ProgramGroup]) -> (Vec<ProgramGroup>, Vec<String>) {

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use reports::encoding::{NotText, decode};
 use reports::escape::terminal;
 use serde_json::Value;
 use sim_programs::programs::path_text;
@@ -50,8 +51,7 @@ impl Records {
         let mut bytes = Vec::new();
         let read = File::open(&path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
         read.map_err(failed("read", file))?;
-        let text =
-            sim_scenario::encoding::decode(&bytes).ok_or_else(|| unusable("it is not a text file".to_owned()))?;
+        let text = decode(&bytes).map_err(|error| unusable(format!("{error}; {}", NotText::HINT)))?;
         samples::templates(&text, None).map_err(unusable)?;
         let (has_envelopes, values) = samples::contents(&text).map_err(unusable)?;
         Ok(Records::File {

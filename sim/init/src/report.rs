@@ -90,7 +90,7 @@ pub(super) fn report(knowledge: &Knowledge, run: &Run, console: &mut dyn Console
     console.flush();
     let results = [silence(draft, basis), shortfalls(basis), verdict(draft, basis, run)].concat();
     for warning in surroundings(knowledge, run).iter().chain(&results) {
-        console.report(format!("warning: {}", draft.redact(warning)));
+        console.report(format!("warning: {warning}"));
     }
     results.len()
 }
@@ -352,7 +352,7 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
     let (accepted, others) = run.load_results();
     if let Some(other) = others.last() {
         let total = accepted.len() + others.len();
-        let body = terminal(&draft.redact(other.body.trim()));
+        let body = terminal(other.body.trim());
         warnings.push(format!(
             "only {} of {total} requests were accepted; {other} {body}",
             accepted.len()
@@ -394,7 +394,7 @@ fn verdict(draft: &Draft, survey: &Survey, run: &Run) -> Vec<String> {
     if let Some(gap) = &draft.caveats.gap {
         let mut warning = format!("the pipeline is left as a comment, so no output will be checked. {gap}");
         if let Some(result) = accepted.last() {
-            warning = format!("{warning}\n  {result}: {}", terminal(&draft.redact(result.body.trim())));
+            warning = format!("{warning}\n  {result}: {}", terminal(result.body.trim()));
         }
         if run.clients().any(|(_, client)| client.lists_topics) && survey.written().next().is_none() {
             warning += if draft.consumers.is_empty() {

@@ -86,7 +86,7 @@ fn conclude(search: Search<'_>, folder: &Path) -> Result<String, Error> {
     } = search;
     let draft = &mut knowledge.draft;
     if let Some(failure) = run.failure_of(|program| draft.is_job(program)) {
-        return Err(Error::Job(draft.redact(&failure)));
+        return Err(Error::Job(failure));
     }
     if let (Some(load), Reception::Refused { .. }) = (&draft.load, survey.reception) {
         return Err(refusal(load, &run));
@@ -97,9 +97,7 @@ fn conclude(search: Search<'_>, folder: &Path) -> Result<String, Error> {
         && exited.contains(&draft.hosts.programs[0].name)
         && draft.hosts.databases().next().is_none()
     {
-        return Err(Error::Silent(
-            draft.redact(&run.failure().unwrap_or_else(|| "it exited".to_owned())),
-        ));
+        return Err(Error::Silent(run.failure().unwrap_or_else(|| "it exited".to_owned())));
     }
     if draft.pipelines.is_empty() {
         draft.caveats.gap = Some(report::gap(draft, &survey, &run));
@@ -118,15 +116,15 @@ fn refusal(load: &Load, run: &Run) -> Error {
         if lines.is_empty() {
             lines.push(story::evidence(&run.finished.outcome));
         }
-        return Error::Unsent(load.redact(&lines.join("\n  ")));
+        return Error::Unsent(lines.join("\n  "));
     };
     let answer = match result.status {
         Some(status) => format!("status {status}: {}", result.body.trim()),
         None => format!("no response: {}", result.error.as_deref().unwrap_or_default()),
     };
     if let (Some(300..400), Some(location)) = (result.status, &result.location) {
-        return Error::Redirected(terminal(&load.title(&result.name)), terminal(&load.redact(location)));
+        return Error::Redirected(terminal(&load.title(&result.name)), terminal(location));
     }
-    lines.insert(0, terminal(&load.redact(&answer)));
-    Error::Refused(terminal(&load.title(&result.name)), load.redact(&lines.join("\n  ")))
+    lines.insert(0, terminal(&answer));
+    Error::Refused(terminal(&load.title(&result.name)), lines.join("\n  "))
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use reports::escape::terminal;
+use reports::secrets::Redactor;
 use sim_databases::Prepared;
 use sim_databases::query::Plan;
 use sim_gateway::expand;
@@ -29,7 +30,12 @@ pub fn prepare<'a>(scenario: &'a Scenario, base: &Path) -> io::Result<Vec<(&'a s
             let prepared = sim_databases::prepare(database, &variables(attached)?, &directory, start);
             servers.push((
                 group.name.as_str(),
-                prepared.map_err(|cause| failure(group, &cause.to_string()))?,
+                prepared.map_err(|cause| {
+                    // The cause quotes what the server has printed, which is redacted like any program's output.
+                    let secrets = portable::secret_values(scenario, &[]);
+                    let redactor = Redactor::default().with(secrets.iter().map(String::as_str));
+                    failure(group, &redactor.redact(&cause.to_string()))
+                })?,
             ));
         }
     }

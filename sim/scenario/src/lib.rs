@@ -3,12 +3,12 @@
 //! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
-pub mod encoding;
 pub mod faults;
 pub mod nearest;
 pub mod nemesis;
 pub mod scaled;
 pub mod scenario;
+pub mod secrets;
 pub mod toml_file;
 
 use sim_history::{history, units, verdict};

@@ -23,6 +23,7 @@ mod records;
 mod recount;
 mod repeating;
 mod scenario;
+mod secrets;
 mod spelling;
 mod stated_defaults;
 mod stopping;
@@ -67,6 +68,7 @@ const LAWS: &[Law] = &[
     improvements::BASELINES,
     repeating::LAW,
     repeating::BASELINES,
+    secrets::LAW,
 ];
 
 /// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses

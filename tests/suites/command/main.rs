@@ -66,6 +66,7 @@ mod selection;
 mod stale;
 mod stand_in;
 mod sweeps;
+mod text;
 mod traces;
 mod usage;
 mod verdicts;
@@ -103,6 +104,7 @@ fn main() -> ExitCode {
         figures::TESTS,
         delays::TESTS,
         labels::TESTS,
+        text::TESTS,
         traces::TESTS,
         endings::TESTS,
         catalogue::TESTS,

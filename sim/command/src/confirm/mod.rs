@@ -406,7 +406,8 @@ impl<'a> Confirmation<'a> {
                 .map(|kafka| format!(" --kafka {}", word(kafka))),
         );
         let overrides = self.args.overrides.arguments();
-        command.extend(overrides.iter().map(|argument| format!(" {}", shell_word(argument))));
+        let overrides = overrides.into_iter().map(sim_scenario::secrets::masked_assignment);
+        command.extend(overrides.map(|argument| format!(" {}", shell_word(&argument))));
         command.extend((!self.host.command.is_empty()).then_some(" --"));
         command.extend(
             self.host

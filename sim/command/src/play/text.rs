@@ -104,7 +104,7 @@ pub(super) fn with_forbid(text: &str, forbid: &[String]) -> String {
 fn with_key(text: &str, key: &str, value: &str) -> String {
     match DeTable::parse_recoverable(text).0.get_ref().get(key) {
         Some(stated) => [&text[..stated.span().start], value, &text[stated.span().end..]].concat(),
-        None => format!("{key} = {value}\n{}", text.trim_start_matches('\u{feff}')),
+        None => format!("{key} = {value}\n{text}"),
     }
 }
 

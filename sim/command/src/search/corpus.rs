@@ -152,11 +152,12 @@ impl Corpus {
             format: u32,
         }
         let path = folder.join(FILE);
-        let bytes = whole::read(&path).map_err(|cause| CorpusError::Io(path.clone(), cause))?;
+        let bytes = std::fs::read(&path).map_err(|cause| CorpusError::Io(path.clone(), cause))?;
         let damaged = |cause| CorpusError::Format(path.clone(), cause);
-        match serde_json::from_slice(&bytes).map_err(damaged)? {
+        let text = reports::encoding::decode(&bytes).map_err(|error| damaged(serde::de::Error::custom(error)))?;
+        match serde_json::from_str(&text).map_err(damaged)? {
             Header { format } if format > FORMAT => Err(CorpusError::Newer(path, format)),
-            Header { .. } => serde_json::from_slice(&bytes).map_err(damaged),
+            Header { .. } => serde_json::from_str(&text).map_err(damaged),
         }
     }
 

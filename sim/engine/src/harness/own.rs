@@ -312,6 +312,7 @@ impl Trial {
         let (mut scenario, notes) = match &self.stage {
             Stage::Read(scenario) => ((**scenario).clone(), Notes::default()),
             Stage::Text(text) => {
+                sim_scenario::secrets::hide_in_file(text);
                 let parsed = parse::parse_sources(
                     "trial",
                     Sources::one("the scenario of the trial", text),

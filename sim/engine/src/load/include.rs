@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use sim_scenario::scenario::plan_file;
+use sim_scenario::secrets;
 use sim_scenario::toml_file::assignment::Assignment;
 use toml::de::DeTable;
 
@@ -24,6 +25,7 @@ const MOST_CHAIN_BYTES: usize = 2 << 20;
 /// # Errors
 /// When the file itself cannot be read, or one of the others, or when the chain is a cycle or exceeds a limit.
 pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
+    let read = |file: &Path| read(file).inspect(|text| secrets::hide_in_file(text));
     let mut sources = Sources::one(&show(file), &read(file)?);
     attach_rate_files(&mut sources, file);
     let folder = file.parent().unwrap_or(Path::new(""));
@@ -50,8 +52,7 @@ pub(super) fn with_included(file: &Path) -> Result<Sources, ScenarioError> {
                     file = next;
                     continue;
                 }
-                Err(error) => Problem::new(span, error.to_string())
-                    .hint("the path in `include` is relative to the file that contains it"),
+                Err(error) => error.at(span, "the path in `include` is relative to the file that contains it"),
             }
         };
         let problems = vec![problem];

@@ -9,7 +9,7 @@ use reports::findings::Identity;
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::source_file::{read_any_encoding, show};
+use super::source_file::{read, show};
 use crate::nearest::nearest;
 use crate::toml_file::error::ScenarioError;
 use crate::toml_file::writer::quoted;
@@ -63,7 +63,7 @@ struct Entry {
 
 /// Each accepted finding with its reason.
 pub fn load(path: &Path) -> Result<BTreeMap<Identity, String>, KnownError> {
-    let text = read_any_encoding(path).map_err(|error| KnownError::Unreadable(Box::new(error)))?;
+    let text = read(path).map_err(|error| KnownError::Unreadable(Box::new(error)))?;
     // Entries are pasted from the page of a CI job, where spaces may not break.
     parse(&show(path), &text.replace('\u{a0}', " "))
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::source_file::{read_any_encoding, show};
+use super::source_file::{read, show};
 use crate::scenario::parse::Parsed;
 use crate::scenario::samples;
 use crate::toml_file::error::{Problem, ScenarioError};
@@ -13,21 +13,16 @@ pub(super) fn with_samples(file: &Path, sources: &Sources, mut parsed: Parsed) -
     for (index, group) in parsed.scenario.producers.iter_mut().enumerate() {
         let Some(name) = &group.values_file else { continue };
         let path = file.parent().unwrap_or(Path::new("")).join(name);
-        let loaded = read_any_encoding(&path)
-            .map_err(|error| error.to_string())
-            .and_then(|text| samples::load(group, &text).map_err(|why| format!("cannot use {}: {why}", show(&path))));
-        loaded.map_err(|message| {
-            let span = parsed
-                .marks
-                .get(&format!("producers.{index}.values_file"))
-                .cloned()
-                .unwrap_or_default();
-            let hint = "give a file with JSON Lines or a JSON array, relative to the scenario file";
-            ScenarioError::Invalid {
-                sources: sources.clone(),
-                problems: vec![Problem::new(span, message).hint(hint)],
-            }
-        })?;
+        let span = parsed.marks.get(&format!("producers.{index}.values_file"));
+        let span = span.cloned().unwrap_or_default();
+        let hint = "give a file with JSON Lines or a JSON array, relative to the scenario file";
+        let invalid = |problem| ScenarioError::Invalid {
+            sources: sources.clone(),
+            problems: vec![problem],
+        };
+        let text = read(&path).map_err(|error| invalid(error.at(span.clone(), hint)))?;
+        samples::load(group, &text)
+            .map_err(|why| invalid(Problem::new(span, format!("cannot use {}: {why}", show(&path))).hint(hint)))?;
     }
     Ok(parsed)
 }

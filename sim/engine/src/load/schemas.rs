@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use super::source_file::read_any_encoding;
+use super::source_file::read;
 use crate::scenario::parse::Parsed;
-use crate::toml_file::error::{Problem, ScenarioError};
+use crate::toml_file::error::ScenarioError;
 use crate::toml_file::sources::Sources;
 
 /// Replaces each schema's `file` with its text, so that kept scenarios do not depend on it. `file` is the scenario's.
@@ -15,13 +15,13 @@ pub(super) fn with_schemas(file: &Path, sources: &Sources, mut parsed: Parsed) -
     };
     for (index, schema) in parsed.scenario.schemas.iter_mut().enumerate() {
         let Some(name) = schema.file.take() else { continue };
-        let text = read_any_encoding(&file.parent().unwrap_or(Path::new("")).join(name)).map_err(|error| {
+        let text = read(&file.parent().unwrap_or(Path::new("")).join(name)).map_err(|error| {
             let span = parsed
                 .marks
                 .get(&format!("schemas.{index}.file"))
                 .cloned()
                 .unwrap_or_default();
-            invalid(Problem::new(span, error.to_string()).hint("give a text file, relative to the scenario file"))
+            invalid(error.at(span, "give a text file, relative to the scenario file"))
         })?;
         schema.text = Some(text);
     }

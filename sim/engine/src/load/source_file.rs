@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use reports::encoding;
+
 use super::shipped;
 use crate::toml_file::error::ScenarioError;
 
@@ -15,20 +17,9 @@ pub(super) fn read(path: &Path) -> Result<String, ScenarioError> {
     if let Some(text) = shipped::filter(path).and_then(shipped::text) {
         return Ok(text.to_owned());
     }
-    String::from_utf8(read_bytes(path, MOST_BYTES)?).map_err(|error| ScenarioError::NotUtf8 {
+    encoding::decode(&read_bytes(path, MOST_BYTES)?).map_err(|cause| ScenarioError::NotUtf8 {
         path: show(path),
-        offset: error.utf8_error().valid_up_to(),
-    })
-}
-
-/// The text of a file that another tool may have written, in any common encoding.
-pub(super) fn read_any_encoding(path: &Path) -> Result<String, ScenarioError> {
-    if let Some(text) = shipped::filter(path).and_then(shipped::text) {
-        return Ok(text.to_owned());
-    }
-    sim_scenario::encoding::decode(&read_bytes(path, MOST_BYTES)?).ok_or_else(|| ScenarioError::Unreadable {
-        path: show(path),
-        cause: "it is not a text file".to_owned(),
+        cause: cause.to_string(),
     })
 }
 

@@ -7,7 +7,7 @@ use sim_scenario::scenario::Role;
 use similar::{Algorithm, DiffTag, capture_diff_slices};
 
 use super::Texts;
-use crate::named;
+use sim_scenario::secrets::named;
 
 /// The most unchanged lines on each side of a change.
 const CONTEXT: usize = 2;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use sim_import::Message;
 use sim_import::compose::{Found, Member, Mount, Project, UNRESOLVED};
-use sim_import::named::is_secret;
 use sim_scenario::scenario::{Database, DatabaseKind};
+use sim_scenario::secrets::named::is_secret;
 
 use super::Program;
 use crate::group::GroupExt;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use sim_import::Message;
 use sim_import::compose::{STAND_IN, Service, Variables};
-use sim_import::{Message, named};
 use sim_scenario::scenario::{Role, Scenario};
+use sim_scenario::secrets::named;
 
 use super::Program;
 

@@ -9,9 +9,9 @@ pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reports::secrets::{Redactor, hide};
 use sim_check::IdSet;
 use sim_scenario::scenario::Capture;
-use sim_security::Redactor;
 
 use super::flow::{Place, Row};
 use super::ids::Shape;
@@ -59,8 +59,11 @@ enum Risk {
 
 impl Load {
     pub fn new(requests: Vec<SampleRequest>) -> Option<Load> {
-        (!requests.is_empty()).then(|| Load {
-            samples: requests.into_iter().map(Sample::new).collect(),
+        let samples = Vec::from_iter(requests.into_iter().map(Sample::new));
+        let slots = samples.iter().flat_map(|sample| &sample.slots);
+        slots.filter(|slot| slot.is_secret).for_each(|slot| hide(&slot.value));
+        (!samples.is_empty()).then(|| Load {
+            samples,
             risk: Risk::Low,
             needed: BTreeSet::new(),
             fixed: BTreeSet::new(),

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::{Deserializer, Value};
-use sim_import::named::{self, Named};
 use sim_scenario::scenario::{Request, Role};
+use sim_scenario::secrets::named::{self, Named};
 
 use super::markup;
 use crate::names;

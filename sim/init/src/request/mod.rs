@@ -18,8 +18,8 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use reports::encoding::{NotText, decode};
 use sim_import::Message;
-use sim_scenario::encoding;
 
 /// These headers describe one transfer, so the client sets them again for each request.
 const TRANSFER_HEADERS: [&str; 6] = [
@@ -70,7 +70,7 @@ pub fn requests(argument: &str, read: &dyn Fn(&Path) -> io::Result<Vec<u8>>) -> 
         let text = format!("this is neither a curl command nor a readable file: {error}");
         Message::new(if is_path { argument } else { FLAG }, text, hint)
     })?;
-    let text = encoding::decode(&bytes).ok_or_else(|| Message::new(argument, "this is not a text file", hint))?;
+    let text = decode(&bytes).map_err(|error| Message::new(argument, error.to_string(), NotText::HINT))?;
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     if curl::is_command(&text) && !argument.ends_with(".http") && !argument.ends_with(".rest") {
         curl::parse(argument, &text, read)

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use sim_import::named;
+use reports::secrets::Redactor;
 use sim_scenario::scenario::Role;
-use sim_security::Redactor;
+use sim_scenario::secrets::named;
 
 use super::Run;
 use reports::whole::{self, Output};

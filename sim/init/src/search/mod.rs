@@ -180,11 +180,11 @@ impl<'a> Search<'a> {
             pipeline.has_failed = true;
             titles.push(terminal(&pipeline.title));
         }
-        self.runner.console.report(self.knowledge.draft.redact(&format!(
+        self.runner.console.report(format!(
             "warning: this may be your first bug: these pipelines did not hold without faults:\n  {}\n  {}\n  \
              hint: the file has them, and so fails; if the service does not promise one, correct or remove it",
             titles.join("\n  "),
             story::evidence(&self.run.finished.outcome)
-        )));
+        ));
     }
 }

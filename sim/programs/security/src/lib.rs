@@ -9,7 +9,6 @@
 mod certificates;
 mod entropy;
 mod realm;
-mod redact;
 mod sasl;
 #[cfg(test)]
 mod tests;
@@ -18,7 +17,7 @@ mod users;
 
 pub use entropy::Entropy;
 pub use realm::{Files, Realm};
-pub use redact::Redactor;
+pub use reports::secrets::Redactor;
 pub use sasl::{Answer, Route, Sasl, without_credentials};
 pub use tls::Tls;
 pub use users::{Failure, Session};

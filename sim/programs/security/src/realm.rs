@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use broker_core::config::KafkaVersion;
+use reports::secrets::{Redactor, has_token};
 use rustls::ServerConfig;
 use sim_scenario::scenario::write::to_toml;
 use sim_scenario::scenario::{ClientAuth, Mechanism, Scenario, Security};
 
 use crate::certificates::{Authority, pem};
 use crate::entropy::Entropy;
-use crate::redact::{Redactor, has_token};
 use crate::sasl::{Policy, Sasl};
 use crate::tls::{self, Tls};
 use crate::users::User;

@@ -18,10 +18,10 @@ use reports::escape::{printable, terminal};
 pub use secrets::{Values, inherited as inherited_secrets};
 use sim_engine::load::files::{self, Loaded};
 use sim_gateway::expand;
-use sim_import::named;
 use sim_scenario::scenario::Role;
 use sim_scenario::scenario::write::to_toml;
 use sim_scenario::scenario::{MainCommand, Ready, Scenario};
+use sim_scenario::secrets::named;
 
 /// What was taken out of the scenarios of one origin.
 #[derive(Clone)]
@@ -244,11 +244,11 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
     // A server logs one cookie, and not the whole header.
     let headers = attached.requests.iter().flat_map(|request| &request.headers);
     for (_, header) in headers.filter(|(name, _)| name.eq_ignore_ascii_case("cookie")) {
-        let header = secrets::referenced(header)
+        let header = named::referenced(header)
             .and_then(|name| env::var(name).ok())
             .unwrap_or(header.clone());
         for (_, value) in header.split(';').filter_map(|cookie| cookie.split_once('=')) {
-            let value = secrets::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok());
+            let value = named::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok());
             values.extend(value.filter(|value| !named::is_ordinary_word(value)));
         }
     }
@@ -262,7 +262,7 @@ pub fn secret_values(scenario: &Scenario, arguments: &[OsString]) -> Vec<String>
     for (role, text) in texts {
         for secret in named::find(&role, &text) {
             let value = &text[secret.range];
-            values.extend(secrets::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok()));
+            values.extend(named::referenced(value).map_or(Some(value.to_owned()), |name| env::var(name).ok()));
             // The default in `${NAME:-VALUE}`.
             values.extend(
                 named::find(&Role::Script, value)

@@ -4,8 +4,8 @@ use core::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::{env, io};
 
-use sim_import::named::{self, is_ordinary_word};
 use sim_scenario::scenario::Role;
+use sim_scenario::secrets::named::{self, is_literal, is_ordinary_word};
 
 const OPENING: &str = "${secret:";
 /// The most that the placeholders of one scenario may stand for.
@@ -27,25 +27,6 @@ pub fn inherited() -> Vec<(String, String)> {
     }
     secrets.sort();
     secrets
-}
-
-/// The variable that a value such as `$NAME` or `${NAME}` stands for.
-pub(super) fn referenced(value: &str) -> Option<&str> {
-    let name = value.strip_prefix('$')?;
-    let name = name
-        .strip_prefix('{')
-        .and_then(|name| name.strip_suffix('}'))
-        .unwrap_or(name);
-    name.bytes()
-        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-        .then_some(name)
-}
-
-fn is_literal(value: &str) -> bool {
-    let has_placeholder = [OPENING, "${id}", "${id:", "${uuid}"]
-        .iter()
-        .any(|placeholder| value.contains(placeholder));
-    referenced(value).is_none() && !has_placeholder && !value.starts_with("$(")
 }
 
 /// The names of the placeholders in a text.

@@ -57,10 +57,7 @@ pub fn parse_with_time(name: &str, sources: Sources, time: Option<Time>) -> Resu
 }
 
 fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imposed) -> Result<Parsed, ScenarioError> {
-    let document = Document::try_new(sources.clone(), document).map_err(|problems| ScenarioError::Invalid {
-        sources: sources.clone(),
-        problems,
-    })?;
+    let document = Document::try_new(sources.clone(), document).map_err(|problems| sources.invalid(problems))?;
     let cases = Cases {
         name: name.to_owned(),
         sources: sources.clone(),
@@ -72,9 +69,7 @@ fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imp
         },
         rewrites: BTreeMap::new(),
     };
-    cases
-        .parse()
-        .map_err(|problems| ScenarioError::Invalid { sources, problems })
+    cases.parse().map_err(|problems| sources.invalid(problems))
 }
 
 /// A text of which each seed makes a scenario.

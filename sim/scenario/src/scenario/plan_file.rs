@@ -6,6 +6,7 @@
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
 
+use reports::encoding::{NotText, decode};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -188,7 +189,7 @@ fn infer_ids(named: &BTreeSet<u32>, brokers: u32) -> Option<Vec<u32>> {
 }
 
 fn entries(content: &[u8]) -> Result<Vec<Entry>, String> {
-    let text = crate::encoding::decode(content).ok_or("it is not a text file")?;
+    let text = decode(content).map_err(|error| format!("{error}; {}", NotText::HINT))?;
     let file: File = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     if let Some(version) = file.version.filter(|version| *version != 1) {
         return Err(format!("version {version} is not supported"));

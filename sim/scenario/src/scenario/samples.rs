@@ -180,7 +180,6 @@ pub struct Sample<'a> {
 /// # Errors
 /// Where the text is not JSON.
 pub fn records(text: &str) -> Result<Vec<Sample<'_>>, String> {
-    let text = text.trim_start_matches('\u{feff}');
     if let Some(error) = Deserializer::from_str(text).into_iter::<Value>().find_map(Result::err) {
         return Err(format!(
             "line {} is not JSON, at column {}",
@@ -221,7 +220,7 @@ fn values(mut text: &str, mut line: usize) -> Vec<Sample<'_>> {
 
 /// The lines that are not blank, each with its number.
 pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = text.lines().map(str::trim);
     (1..).zip(lines).filter(|(_, line)| !line.is_empty())
 }
 
@@ -255,7 +254,7 @@ mod tests {
     #[test]
     fn records_become_templates() {
         for (text, id_field, expected) in [
-            ("\u{feff}{\"a\": \"5 $\"}\r\n\r\n[1]", None, Ok(r#"{"a": "5 $"} [1]"#)),
+            ("{\"a\": \"5 $\"}\r\n\r\n[1]", None, Ok(r#"{"a": "5 $"} [1]"#)),
             (r#"{"a": "${id}"}"#, None, Ok(r#"{"a": "${id}"}"#)),
             (
                 "{\"a\": {\"b\": 1}}\n{\"a\": {\"b\": \"x\"}}",

@@ -3,6 +3,7 @@
 use core::ops::Range;
 use std::borrow::Cow;
 
+use reports::encoding::NotText;
 use reports::escape::terminal;
 
 use super::sources::Sources;
@@ -54,12 +55,12 @@ pub enum ScenarioError {
         limit: u64,
     },
     /// The file is not valid UTF-8.
-    #[error("{path} is not UTF-8: the byte at offset {offset} belongs to no character")]
+    #[error("{path} cannot be read: {cause}")]
     NotUtf8 {
         /// The path, as the user gave it.
         path: String,
-        /// The offset of the first invalid byte.
-        offset: usize,
+        /// Which line is malformed, or that the file is binary.
+        cause: String,
     },
     /// Two files have the same scenario name, so their results would share a folder.
     #[error("two scenarios are called `{name}`: {first} and {second}")]
@@ -137,6 +138,15 @@ impl ScenarioError {
         format!("error: {}\n{hint}", terminal(&self.to_string()))
     }
 
+    /// The problem of a scenario that names, at `span`, the file that has this error. `hint` applies unless the file
+    /// only has the wrong encoding.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at(&self, span: Range<usize>, hint: &str) -> Problem {
+        let is_not_text = matches!(self, ScenarioError::NotUtf8 { .. });
+        Problem::new(span, self.to_string()).hint(if is_not_text { NotText::HINT } else { hint })
+    }
+
     fn hint(&self) -> Option<Cow<'static, str>> {
         let fixed = match self {
             ScenarioError::NotShipped { nearest, .. } => {
@@ -148,7 +158,7 @@ impl ScenarioError {
                 Some("give one file of it; `trial run` and `trial lint` take folders too")
             }
             ScenarioError::NothingThere { .. } => Some("scenario files end in `.toml`"),
-            ScenarioError::NotUtf8 { .. } => Some("save the file as UTF-8"),
+            ScenarioError::NotUtf8 { .. } => Some(NotText::HINT),
             ScenarioError::SameName { .. } => {
                 Some("a scenario is called by its path below `scenarios`, or below the folder given; rename one")
             }

@@ -5,6 +5,8 @@ use core::ops::Range;
 use reports::escape;
 use unicode_width::UnicodeWidthStr;
 
+use crate::secrets::{in_toml, masked};
+
 /// Columns from one tab stop to the next.
 const TAB: usize = 4;
 
@@ -45,12 +47,13 @@ const FANCY: Style = Style {
     mark: ["\x1b[35;1m", "\x1b[0m"],
 };
 
-/// The first line of `span` (bytes of `text`) between its neighbours, headed by `[path:line:column]`. What stands
+/// The first line of `span` (bytes of `text`) between its neighbours, without secrets, headed by `[path:line:column]`. What stands
 /// behind the end of the text is shown at its last character.
 pub fn excerpt(path: &str, text: &str, span: &Range<usize>, fancy: bool) -> String {
     let style = if fancy { FANCY } else { PLAIN };
     let path = escape::terminal(path);
     let lines: Vec<&str> = text.lines().collect();
+    let secrets = in_toml(text, true);
     let (at, column) = place(text, span.start);
     let shown = at.saturating_sub(1)..lines.len().min(at + 2);
     let margin = shown.end.to_string().len().max(1);
@@ -65,14 +68,20 @@ pub fn excerpt(path: &str, text: &str, span: &Range<usize>, fancy: bool) -> Stri
     );
     for number in shown {
         let [on, off] = style.dim;
-        let line = printable(lines[number], 0);
+        let start = text
+            .substr_range(lines[number])
+            .expect("a line is a part of its text")
+            .start;
+        let up_to = |length: usize| {
+            let part = start..start + lines[number].floor_char_boundary(length);
+            printable(&masked(text, part, &secrets))
+        };
+        let line = up_to(lines[number].len());
         drawn.push_str(&format!(" {on}{:>margin$}{off} {} {line}\n", number + 1, style.bar));
         if number == at {
             let [on, off] = style.mark;
-            let rest = &lines[at][column.len().min(lines[at].len())..];
-            let marked = &rest[..rest.floor_char_boundary(span.len().min(rest.len()))];
-            let before = printable(column.trim_end_matches('\r'), 0).width();
-            let marks = printable(marked, before).width().max(1);
+            let before = up_to(column.len()).width();
+            let marks = up_to(column.len() + span.len()).width().saturating_sub(before).max(1);
             let (before, marks) = (" ".repeat(before), style.underline.repeat(marks));
             drawn.push_str(&format!("{blank}{} {before}{on}{marks}{off}\n", style.gap));
         }
@@ -89,8 +98,9 @@ pub(super) fn place(text: &str, byte: usize) -> (usize, &str) {
     (before.matches('\n').count(), &before[start..])
 }
 
-/// A part of a line that begins in this column, with tabs expanded and escaped for a terminal.
-fn printable(part: &str, mut column: usize) -> String {
+/// The beginning of a line, with tabs expanded and escaped for a terminal.
+fn printable(part: &str) -> String {
+    let mut column = 0;
     let mut printed = String::with_capacity(part.len());
     for (index, piece) in part.split('\t').map(escape::terminal).enumerate() {
         let spaces = if index > 0 { TAB - column % TAB } else { 0 };
@@ -112,6 +122,15 @@ mod tests {
         let drawn = excerpt("f.toml", text, &(start..start + 3), false);
         let expected = "   ,-[f.toml:2:11]\n 1 | a = 1\n 2 |     \u{30c8}\u{30d4} = \"x\"  bad\\u{1b}[0m = 2\n   :                 ^^^\n 3 | b = 3\n   `----\n";
         assert_eq!(drawn, expected);
+    }
+
+    #[test]
+    fn secrets_are_masked_and_the_underline_moves_with_them() {
+        let text = "password = '''one\ntwo'''\nconfig = { token = 'a', bad = 1 }";
+        let start = text.find("bad").expect("is there");
+        let drawn = excerpt("f", text, &(start..start + 3), false);
+        let expected = " 2 | [redacted]'''\n 3 | config = { token = '[redacted]', bad = 1 }\n   :                                  ^^^\n";
+        assert!(drawn.contains(expected), "{drawn}");
     }
 
     #[test]

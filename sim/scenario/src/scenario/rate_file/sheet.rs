@@ -1,11 +1,11 @@
-//! Finds the table in a CSV file: its encoding, its separator, its header, and the column of its times.
+//! Finds the table in a CSV file: its separator, its header, and the column of its times.
 
 use csv::{ReaderBuilder, StringRecord, Trim};
+use reports::encoding::decode_lossy;
 
 use super::error::{Unusable, shown};
 use super::numbers::{is_gap, is_number, number, split_unit};
 use super::times::{DAY, is_date, moment, time_of_day};
-use crate::encoding::decode;
 
 /// In the order in which they are tried: a comma may also be a decimal separator.
 const SEPARATORS: [u8; 4] = *b"\t;|,";
@@ -18,12 +18,13 @@ const EXAMPLE: &str = "each row needs a time and a number, such as `2024-03-01T1
 
 /// The text of a file, with Unix line endings.
 pub(super) fn text(bytes: &[u8]) -> Result<String, Unusable> {
-    let text = decode(bytes)
+    let text = decode_lossy(bytes)
+        .ok()
         .filter(|text| !text.starts_with("PK\x03\x04"))
         .ok_or_else(|| {
             Unusable::new(
                 "it is a workbook or an archive, not text",
-                "save the sheet as CSV, or unpack the file",
+                "save the sheet as CSV in UTF-8, or unpack the file",
             )
         })?;
     Ok(text.trim_end_matches('\x1a').replace("\r\n", "\n").replace('\r', "\n"))

@@ -114,7 +114,7 @@ fn exports_of_the_same_curve_give_the_same_steps() {
         format!("\u{feff}sep=,\r\n{}", grafana.replace('\n', "\r\n")).into_bytes(),
         grafana.replace('\n', "\r").into_bytes(),
         utf16(&format!("\u{feff}{}", grafana.replace(',', "\t")), u16::to_le_bytes),
-        utf16(grafana, u16::to_be_bytes),
+        utf16(&format!("\u{feff}{grafana}"), u16::to_be_bytes),
         b"Zeit;Eing\xe4nge\n01.03.2024 10:00;1.200,5\n01.03.2024 10:01;30\n01.03.2024 10:02;7\n".to_vec(),
     ];
     let texts = [

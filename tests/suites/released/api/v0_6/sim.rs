@@ -406,7 +406,7 @@ const _: () = {
             ScenarioError::NothingThere { path, .. } => { let _: &String = path; }
             ScenarioError::Unreadable { path, cause, .. } => { let _: &String = path; let _: &String = cause; }
             ScenarioError::TooLarge { path, bytes, limit, .. } => { let _: &String = path; let _: &u64 = bytes; let _: &u64 = limit; }
-            ScenarioError::NotUtf8 { path, offset, .. } => { let _: &String = path; let _: &usize = offset; }
+            ScenarioError::NotUtf8 { path, .. } => { let _: &String = path; }
             ScenarioError::SameName { name, first, second, .. } => { let _: &String = name; let _: &String = first; let _: &String = second; }
             ScenarioError::NotShipped { name, nearest, .. } => { let _: &String = name; let _: &Option<&'static str> = nearest; }
             ScenarioError::Invalid { sources, problems, .. } => { let _: &_ = sources; let _: &_ = problems; }

@@ -1,8 +1,8 @@
-//! What counts as a secret in commands, variables and requests, both when they are imported and in Trial's output.
+//! What counts as a secret in settings, commands, variables and requests, both when they are imported and in Trial's output.
 
 use core::ops::Range;
 
-use sim_scenario::scenario::Role;
+use crate::scenario::Role;
 
 /// A name that has one of these anywhere is a secret's, unless it ends in one of [`ATTRIBUTES`].
 const STEMS: [&str; 4] = ["passw", "passphrase", "secret", "credential"];
@@ -223,6 +223,28 @@ pub fn find(role: &Role, text: &str) -> Vec<Named> {
 #[must_use]
 pub fn is_ordinary_word(value: &str) -> bool {
     value.len() < 8 || value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_lowercase())
+}
+
+/// The variable that a value such as `$NAME` or `${NAME}` stands for.
+#[must_use]
+pub fn referenced(value: &str) -> Option<&str> {
+    let name = value.strip_prefix('$')?;
+    let name = name
+        .strip_prefix('{')
+        .and_then(|name| name.strip_suffix('}'))
+        .unwrap_or(name);
+    name.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        .then_some(name)
+}
+
+/// Whether a value is a secret itself, and not a placeholder or a reference to one.
+#[must_use]
+pub fn is_literal(value: &str) -> bool {
+    let has_placeholder = ["${secret:", "${id}", "${id:", "${uuid}"]
+        .iter()
+        .any(|placeholder| value.contains(placeholder));
+    referenced(value).is_none() && !has_placeholder && !value.starts_with("$(")
 }
 
 fn end_of(text: &str, start: usize, is_end: impl FnMut(char) -> bool) -> usize {

@@ -1,4 +1,4 @@
-//! Removes secrets from what programs print.
+//! Replaces known secrets in a text, or in the stream of what a program prints.
 
 use core::cmp::Reverse;
 use core::fmt;
@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::MASK;
+
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-const MASK: &[u8] = b"[redacted]";
 /// No part of a token is taken to be longer.
 const LONGEST_SECRET: usize = 16 << 10;
 /// A shorter value would be found in any output.
@@ -44,7 +45,8 @@ impl Default for Redactor {
 
 impl Redactor {
     /// Hides these secrets, and all tokens.
-    pub(crate) fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Redactor {
+    #[must_use]
+    pub fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Redactor {
         let mut redactor = Redactor::default().with(secrets);
         redactor.hides_tokens = true;
         redactor.starts[usize::from(b'e')] = true;
@@ -82,7 +84,9 @@ impl Redactor {
         self
     }
 
-    pub(crate) fn has_password(&self, text: &str) -> bool {
+    /// Whether a text has one of the secrets.
+    #[must_use]
+    pub fn has_password(&self, text: &str) -> bool {
         self.secrets.iter().any(|secret| text.contains(secret))
     }
 
@@ -113,7 +117,7 @@ impl Redactor {
                 break;
             }
             if may_start && let Some(length) = self.secret_length(rest) {
-                released.extend_from_slice(MASK);
+                released.extend_from_slice(MASK.as_bytes());
                 position += length;
             } else {
                 released.push(*byte);
@@ -163,7 +167,9 @@ fn unicode_escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> String {
     escaped
 }
 
-pub(crate) fn has_token(text: &str) -> bool {
+/// Whether a text has a JSON Web Token.
+#[must_use]
+pub fn has_token(text: &str) -> bool {
     (0..text.len()).any(|at| token_length(&text.as_bytes()[at..]).is_some())
 }
 

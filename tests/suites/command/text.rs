@@ -1,0 +1,96 @@
+//! How text is read, and what is kept out of it when it is written.
+
+use std::fs;
+
+use crate::Test;
+use crate::place::{Place, Said};
+
+pub const TESTS: &[(&str, Test)] = tests![
+    malformed_bytes_never_become_records_or_names,
+    a_byte_order_mark_changes_no_record,
+    an_ordinary_password_is_masked_where_it_is_quoted,
+    a_secret_that_is_also_a_name_garbles_no_result,
+    a_secret_cannot_be_varied,
+];
+
+const VALUES: &str = r#"
+duration = "3s"
+topics = [{ name = "orders" }]
+producers = [{ name = "shop", topic = "orders", rate = 5, values_file = "values.jsonl" }]
+"#;
+
+fn malformed_bytes_never_become_records_or_names(place: &Place) {
+    place.write("a.toml", VALUES);
+    fs::write(
+        place.0.join("values.jsonl"),
+        b"{\"a\": \"caf\xc3\xa9\"}\n{\"a\": \"5 \x80\"}\n",
+    )
+    .unwrap();
+    for verb in ["lint", "run"] {
+        let said = place.real(&format!("{verb} a.toml")).ended(64);
+        said.prints("values.jsonl cannot be read: line 2 is not valid UTF-8")
+            .prints("hint: save the file as UTF-8");
+    }
+
+    let import = |group: &[u8], exit| {
+        let file = [b"# Z\xfcrich\nmax.poll.records=5\ngroup.id=", group];
+        fs::write(place.0.join("consumer.properties"), file.concat()).unwrap();
+        place.real("init b.toml --from consumer.properties").ended(exit)
+    };
+    import(b"z\xfcrich", 64).prints("save the file as UTF-8");
+    import(b"zurich", 0);
+    assert!(place.text("b.toml").contains("zurich"));
+}
+
+fn a_byte_order_mark_changes_no_record(place: &Place) {
+    let utf16 = |text: &str| Vec::from_iter(format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes));
+    fs::write(place.0.join("a.toml"), utf16(VALUES)).unwrap();
+    fs::write(place.0.join("values.jsonl"), utf16(r#"{"a": "café €"}"#)).unwrap();
+    place.real("replay a.toml --seed 0 --out out");
+    assert!(place.text("out/a/0/scenario.toml").contains("café €"));
+}
+
+/// Such a word is not replaced everywhere, since Trial may use it itself.
+fn an_ordinary_password_is_masked_where_it_is_quoted(place: &Place) {
+    let assert_hides =
+        |said: Said| assert!(!format!("{}{}", said.prints("[redacted]").out, said.err).contains("changeit"));
+    place.scenario("a", "loses/2", "");
+    let set = "--set producers.app.config.ssl.key.password=changeit";
+    assert_hides(
+        place
+            .trial(&format!("run scenarios --seeds 2..4 --out out {set}"))
+            .ended(1),
+    );
+    assert!(!place.text("out/summary.json").contains("changeit"));
+    assert_hides(
+        place
+            .trial(&format!("run scenarios {}", set.replace("app", "absent")))
+            .ended(64),
+    );
+    assert_hides(
+        place
+            .trial(&format!("run scenarios {}", set.replace("app", "a/b")))
+            .ended(64),
+    );
+    place.write("broken.toml", "[cluster.config]\n\"ssl.key.password\" = changeit\n");
+    assert_hides(place.trial("lint broken.toml").ended(64));
+}
+
+fn a_secret_that_is_also_a_name_garbles_no_result(place: &Place) {
+    let login = r#"config = { "ssl.key.password" = "billing-app" }"#;
+    place.write(
+        "a.toml",
+        &VALUES
+            .replace("shop", "billing-app")
+            .replace(r#"values_file = "values.jsonl""#, login),
+    );
+    place.real("replay a.toml --seed 0 --out out");
+    let timeline = place.text("out/a/0/timeline.json");
+    assert!(timeline.contains("billing-app") && !timeline.contains("[redacted]"));
+}
+
+fn a_secret_cannot_be_varied(place: &Place) {
+    place.scenario("a", "nothing", "");
+    let said = place.trial("run scenarios --vary producers.app.config.ssl.key.password=one,two");
+    said.ended(64).prints("its values are secrets");
+}
