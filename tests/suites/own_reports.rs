@@ -60,7 +60,7 @@ fn a_panic_is_shown_with_its_record_and_what_the_program_logged() {
     ];
     assert_in_order(&report.witness(), &witness);
     let commands = report.each("commands", "command");
-    assert!(commands[0].starts_with("TRIAL_SEED=0 cargo test"), "{commands:?}");
+    assert!(commands[0].starts_with("TRIAL_SEED=0 TRIAL_DIGEST="), "{commands:?}");
 }
 
 #[test]

@@ -79,6 +79,12 @@ fn scratch(name: &str) -> PathBuf {
     folder
 }
 
+/// A message without the digest in its last command, which must have one.
+fn without_digest(message: &str) -> String {
+    let (before, after) = message.rsplit_once(" TRIAL_DIGEST=").expect("the command has a digest");
+    format!("{before}{}", &after[16..])
+}
+
 #[test]
 fn an_own_check_reads_who_did_what_by_names() {
     let trial = calm().check("all orders are billed", |history| {
@@ -139,7 +145,7 @@ fn a_broken_own_check_is_a_finding_like_any_other() {
     );
     assert!(failure.contains("s: 10 orders were bought\n"), "{failure}");
     let last = "\nTRIAL_SEED=3 cargo test own_trials::a_broken_own_check_is_a_finding_like_any_other";
-    assert!(failure.ends_with(last), "{failure}");
+    assert!(without_digest(&failure).ends_with(last), "{failure}");
     std::fs::remove_dir_all(folder).expect("is removed");
 }
 
@@ -188,7 +194,8 @@ fn a_panic_of_a_program_is_a_finding_and_the_others_go_on() {
     let failure = message(|| _ = run.assert_pass());
     assert!(failure.starts_with("seed 0: violation: panic: "), "{failure}");
     assert!(
-        failure.ends_with("TRIAL_SEED=0 cargo test own_trials::a_panic_of_a_program_is_a_finding_and_the_others_go_on"),
+        without_digest(&failure)
+            .ends_with("TRIAL_SEED=0 cargo test own_trials::a_panic_of_a_program_is_a_finding_and_the_others_go_on"),
         "{failure}"
     );
     assert!(run.records_acked >= 10, "the shop went on");
@@ -264,7 +271,8 @@ fn a_sweep_groups_its_failures_and_keeps_the_first() {
         "{failure}"
     );
     assert!(
-        failure.ends_with("\nTRIAL_SEED=0 cargo test own_trials::a_sweep_groups_its_failures_and_keeps_the_first"),
+        without_digest(&failure)
+            .ends_with("\nTRIAL_SEED=0 cargo test own_trials::a_sweep_groups_its_failures_and_keeps_the_first"),
         "{failure}"
     );
     for (seed, is_kept) in [(0, true), (2, true), (3, false)] {
@@ -447,9 +455,15 @@ fn trial_seed_runs_one_seed_and_prints_its_story() {
         "{output}"
     );
     assert!(
-        output.contains("TRIAL_SEED=2 cargo test own_trials::stand_in_for_a_users_test"),
+        without_digest(&output).contains("TRIAL_SEED=2 cargo test own_trials::stand_in_for_a_users_test"),
         "{output}"
     );
+    let digest = &output.split_once("TRIAL_DIGEST=").expect("the command has it").1[..16];
+    for (seed, is_same) in [("3", false), ("2", true)] {
+        let (_, output) = self::stand_in(&folder, &[("TRIAL_SEED", seed), ("TRIAL_DIGEST", digest)]);
+        let said = (output.contains("\nreproduced: "), output.contains("\nanother trial: "));
+        assert_eq!(said, (is_same, !is_same), "{output}");
+    }
     let kept = folder.join("own_trials/stand_in_for_a_users_test/2");
     let trace = std::fs::read_to_string(kept.join("trace.txt")).expect("is there");
     assert!(

@@ -454,7 +454,7 @@ impl Checks {
         };
         self.model.note_crash(at, node, &crashed);
         let scene = scene!(self, at, node);
-        self.model.member_stopped(&scene);
+        self.model.member_stopped(&scene, event);
         self.model.wire_process_ended(&scene);
     }
 }

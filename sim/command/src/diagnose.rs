@@ -246,7 +246,7 @@ fn with_failure(
                     store,
                 };
                 let judgement = &failed.outcome().judgement;
-                voice.say(verdict_text(&scenario, failed.outcome(), Occasion::Replay));
+                voice.say(verdict_text(&scenario, failed.outcome(), Occasion::First));
                 voice.flush();
                 if let Some(difference) = failed.finished.difference() {
                     return Err(Error::NotDeterministic(format!(

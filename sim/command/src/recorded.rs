@@ -55,13 +55,13 @@ fn compare_one(failure: &Failure, outcome: &Outcome) -> (String, Exit) {
     let is_same_version = version == env!("CARGO_PKG_VERSION");
     if outcome.reproduces(failure) {
         let how = if is_same_trial(failure, outcome) {
-            "the same signature and digest".to_owned()
+            "reproduced: the same signature and digest".to_owned()
         } else if is_same_version {
-            "the same signature in another trial; the file or the quirks have changed".to_owned()
+            "another trial: it has the same signature, but the file or the quirks have changed".to_owned()
         } else {
-            format!("the same signature in another trial; Trial {version} wrote the file")
+            format!("another trial: it has the same signature, but Trial {version} wrote the file")
         };
-        (format!("reproduced: {how}"), Exit::of(outcome.judgement.word))
+        (how, Exit::of(outcome.judgement.word))
     } else if !is_same_version {
         let text = format!(
             "written by another version: Trial {version} found `{recorded}` with this seed. Try other seeds with `trial run \
@@ -108,12 +108,12 @@ fn compare_programs(failure: &Failure, outcome: &Outcome, files: &ProgramFiles, 
     };
     if outcome.reproduces(failure) {
         (
-            format!("reproduced: the same signature in another trial, and {nearby}; {cause}"),
+            format!("another trial: it has the same signature, and {nearby}; {cause}"),
             Exit::of(word),
         )
     } else if let Some((seed, exit)) = nearby.reproduced.first().zip(nearby.exit) {
         (
-            format!("reproduced with other seeds: {nearby}; {cause}. Add `--seed {seed}` to see `{recorded}`"),
+            format!("found with other seeds: {nearby}; {cause}. Add `--seed {seed}` to see `{recorded}`"),
             exit,
         )
     } else if failure.project.is_none() && failure.version != env!("CARGO_PKG_VERSION") {

@@ -13,14 +13,14 @@ use sim_engine::runner::{Outcome, Wanted, follow};
 use sim_engine::sweep::executor::{Executor, Finished};
 use sim_engine::sweep::identity;
 use sim_engine::sweep::keep::{Store, report_line};
-use sim_engine::sweep::story::story;
+use sim_engine::sweep::story::{another_trial, story};
 use sim_engine::sweep::summary::Notes;
 use sim_engine::sweep::wall::Stopwatch;
 use sim_history::history::{At, SimTime};
 use sim_history::units::show_count;
 use sim_history::verdict::Word;
 use sim_programs::virtual_time::{Rerun, VirtualTime};
-use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::{Failure, Scenario};
 use sim_world::gauge::Gauge;
 use sim_world::panics;
 use sim_world::traced::Line;
@@ -97,7 +97,7 @@ struct JsonLine<'a> {
     trial: &'a TrialLine,
     #[serde(skip_serializing_if = "Option::is_none")]
     nearby: Option<&'a Nearby>,
-    /// The digest of the kept trial, if the replay has another.
+    /// The digest of `--digest` or of the kept trial, if the replay has another.
     #[serde(skip_serializing_if = "Option::is_none")]
     stored_digest: Option<&'a str>,
 }
@@ -196,20 +196,26 @@ impl Replay<'_> {
         } else {
             self.try_nearby(outcome, voice)
         };
-        let stored = self
-            .stored(voice)
-            .filter(|stored| !is_cut_off && stored.digest != line.digest);
+        let stored = self.stored(voice);
+        let asked = self.args.digest.map(|digest| format!("{digest:016x}"));
+        let expected = asked.as_ref().or(stored.as_ref().map(|stored| &stored.digest));
+        // A recording has been compared already.
+        let occasion = match expected.map_or(self.recording.is_some(), |digest| *digest == line.digest) {
+            true => Occasion::Replay,
+            false => Occasion::First,
+        };
+        let other = expected.filter(|digest| !is_cut_off && **digest != line.digest);
         voice.json(&JsonLine {
             trial: &line,
             nearby: nearby.as_ref(),
-            stored_digest: stored.as_ref().map(|stored| &*stored.digest),
+            stored_digest: other.map(String::as_str),
         });
         let exported = match self.args.records.as_ref().zip(self.records.get()) {
             Some((file, table)) => export::write(table, file, voice),
             None => Exit::AsExpected,
         };
-        let mut exit = exported.or_worse(self.report(&scenario, &finished, nearby.as_ref(), voice));
-        if let Some(stored) = &stored {
+        let mut exit = exported.or_worse(self.report(&scenario, &finished, nearby.as_ref(), occasion, voice));
+        if let Some(stored) = stored.as_ref().filter(|_| other.is_some() && asked.is_none()) {
             voice.report(recorded::another_trial(stored, outcome));
         }
         if self.args.verify {
@@ -317,7 +323,14 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn report(&self, scenario: &Scenario, finished: &Finished, nearby: Option<&Nearby>, voice: &mut Voice) -> Exit {
+    fn report(
+        &self,
+        scenario: &Scenario,
+        finished: &Finished,
+        nearby: Option<&Nearby>,
+        occasion: Occasion,
+        voice: &mut Voice,
+    ) -> Exit {
         let outcome = &finished.outcome;
         let is_whole = outcome.judgement.word != Word::Error;
         if is_whole {
@@ -344,8 +357,18 @@ impl Replay<'_> {
         if let Some(recording) = self.recording {
             recording.compare(outcome, voice);
         }
-        let Some(failure) = scenario.failure.as_ref().filter(|failure| failure.seed == self.seed) else {
-            voice.say(verdict_text(scenario, outcome, Occasion::Replay));
+        // `--digest` may name another trial than the one that the file records.
+        let is_meant = |failure: &&Failure| {
+            let is_asked = |digest| failure.digest == format!("{digest:016x}");
+            failure.seed == self.seed && self.args.digest.is_none_or(is_asked)
+        };
+        let Some(failure) = scenario.failure.as_ref().filter(is_meant) else {
+            voice.say(verdict_text(scenario, outcome, occasion));
+            let may_be_cut_off = self.args.wall_limit.is_some() && outcome.judgement.word == Word::Inconclusive;
+            let expected = self.args.digest.filter(|_| !may_be_cut_off);
+            if let Some(line) = expected.and_then(|digest| another_trial(outcome, digest)) {
+                voice.say(line);
+            }
             return exit.or_worse(Exit::of(outcome.judgement.word));
         };
         let (comparison, compared) = recorded::compare(failure, outcome, nearby);

@@ -154,8 +154,8 @@ struct Collected {
     reach: Reach,
     /// The first trial of each scenario, by its `compare` value.
     compared: BTreeMap<String, Vec<RunRecord>>,
-    /// The curves for the plots over seeds, each with the index of its scenario.
-    curves: Vec<(usize, Curves)>,
+    /// The curves for the plots over seeds, each with the index of its scenario and the digest of its trial.
+    curves: Vec<(usize, u64, Curves)>,
     /// The trial of a run that [describes it](Run::describes_its_trial).
     single: Option<Outcome>,
 }
@@ -310,7 +310,9 @@ impl<'a> Run<'a> {
             if let Some(record) = &outcome.record
                 && self.keeps_curves(job.scenario, job.seed, baseline)
             {
-                collected.curves.push((job.scenario, Curves::of(record)));
+                collected
+                    .curves
+                    .push((job.scenario, outcome.digest, Curves::of(record)));
             }
             if self.describes_its_trial() {
                 collected.single = Some(finished.outcome);

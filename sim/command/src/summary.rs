@@ -5,6 +5,7 @@ use std::path::Path;
 use reports::escape::{shell_word, terminal};
 use reports::run::RunSummary;
 use reports::summary::{SummaryRow, brief_table, standard_table, table};
+use sim_scenario::secrets::masked_assignment;
 
 use super::voice::Voice;
 
@@ -32,6 +33,11 @@ pub fn results(summary: &RunSummary, is_verbose: bool, voice: &Voice) -> String 
     text
 }
 
+/// The flag with which `trial replay` can tell whether it has run the same trial.
+pub fn digest_flag(digest: u64) -> String {
+    format!(" --digest {digest:016x}")
+}
+
 /// A command that a shell reads back as meant: `trial VERB FILE FLAGS ARGUMENTS…`.
 #[must_use]
 pub fn command(verb: &str, file: &Path, flags: &str, arguments: &[&str]) -> String {
@@ -40,7 +46,7 @@ pub fn command(verb: &str, file: &Path, flags: &str, arguments: &[&str]) -> Stri
     let prefix = if file.starts_with('-') { "./" } else { "" };
     let arguments: String = arguments
         .iter()
-        .map(|argument| format!(" {}", shell_word(argument)))
+        .map(|argument| format!(" {}", shell_word(&masked_assignment(argument))))
         .collect();
     format!(
         "trial {verb} {}{flags}{arguments}",

@@ -7,7 +7,7 @@ use sim_history::units::show_count;
 use sim_history::verdict::{Word, readable};
 use sim_scenario::scenario::{Expectation, Scenario};
 
-/// Whether a trial is run for the first time.
+/// Whether a trial is known, by its digest, to repeat an earlier one.
 #[derive(Clone, Copy)]
 pub enum Occasion {
     First,

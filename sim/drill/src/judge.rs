@@ -28,6 +28,7 @@ pub(crate) fn judge(case: &Case, outcome: &Outcome) -> Row {
     let kind = case.failure.kind;
     let folder = format!("{}/{}", case.scenario.name, outcome.seed);
     let mut row = Row::new(kind, case.failure.target(), case.load, folder);
+    row.digest = Some(format!("{:016x}", outcome.digest));
     row.inconclusive = inconclusive(case, outcome);
     let Some(record) = &outcome.record else { return row };
     if let Some(model) = &case.disk_model {

@@ -186,7 +186,10 @@ pub struct Row {
     pub load: Load,
     /// The folder of its trial, relative to that of the drill.
     pub folder: String,
-    /// The same for the first rerun in which cures worked, or else for the last.
+    /// The digest of that trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
+    /// The folder of the first rerun in which cures worked, or else for the last.
     pub cured_folder: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_reruns: Vec<String>,
@@ -447,6 +450,7 @@ impl Row {
             target,
             load,
             folder,
+            digest: None,
             cured_folder: None,
             other_reruns: Vec::new(),
             is_beyond_baseline: false,

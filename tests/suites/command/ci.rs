@@ -75,7 +75,7 @@ fn the_shards_of_a_run_are_the_whole(place: &Place) {
         "{}",
         merged.out
     );
-    assert_eq!(merged.last_line(), "trial replay scenarios/b.toml --seed 0");
+    assert_eq!(merged.last_command(), "trial replay scenarios/b.toml --seed 0");
     for file in ["summary.json", "summary.md", "j.xml", "page.md"] {
         assert!(place.0.join("merged").join(file).is_file(), "{file}");
     }
@@ -229,7 +229,7 @@ fn a_run_leaves_summaries(place: &Place) {
     let page = fs::read_to_string(place.0.join("out/page.md")).expect("is there");
     assert!(page.contains("- **lost-write: the only copy died**: "), "{page}");
     assert!(
-        page.contains("`trial replay scenarios/durability/bad.toml --seed 0`"),
+        page.contains("`trial replay scenarios/durability/bad.toml --seed 0 --digest 0000000000005bd1`"),
         "{page}"
     );
     let xml = fs::read_to_string(place.0.join("out/j.xml")).expect("is there");

@@ -63,7 +63,7 @@ fn a_shrunk_file_says_how_its_replay_compares(place: &Place) {
         (
             small.replace("digest = \"", "digest = \"0"),
             1,
-            "reproduced: the same signature in another trial",
+            "another trial: it has the same signature",
         ),
         (
             small.replace("signature = \"", "signature = \"R3"),
@@ -103,7 +103,7 @@ fn shrink_refuses_what_would_lose_a_file(place: &Place) {
     place.write("calm.toml", "duration = \"1s\"");
     for verb in ["shrink --to none.toml", "why"] {
         let said = place.real(&format!("{verb} calm.toml --seed 0")).ended(0);
-        assert!(said.out.contains("no failure reproduced: pass"), "{}", said.out);
+        assert!(said.out.contains("\npass\n"), "{}", said.out);
     }
     assert!(!place.0.join("none.toml").exists());
 }

@@ -79,7 +79,7 @@ fn a_panic_is_an_internal_error_with_its_seed(place: &Place) {
         "the other seeds are run: {}",
         said.out
     );
-    assert_eq!(said.last_line(), "trial replay scenarios/broken.toml --seed 3");
+    assert_eq!(said.last_command(), "trial replay scenarios/broken.toml --seed 3");
     assert!(
         !said.err.contains("panicked"),
         "a panic inside a trial is reported once: {}",

@@ -29,7 +29,7 @@ fn an_allowed_check_is_reported_and_fails_no_verb(place: &Place) {
         );
     }
     let said = place.real(&format!("run {PLANTED} --allow duplicate")).ended(1);
-    assert_eq!(said.last_line(), format!("trial replay {PLANTED} --allow duplicate"));
+    assert_eq!(said.last_command(), format!("trial replay {PLANTED} --allow duplicate"));
     place.scenario("a", "", "duration = '4s'\nallow = ['R13']");
     place.real(&format!("replay {PLANTED}")).ended(0);
     place.scenario("a", "", "duration = '4s'\nallow = ['R13']\nat_most = { R13 = 1 }");

@@ -125,6 +125,12 @@ impl Said {
         self.out.lines().last().unwrap_or_default()
     }
 
+    /// The last line, without the digest that a command to replay a seed ends with.
+    #[track_caller]
+    pub fn last_command(&self) -> &str {
+        without_digest(self.last_line())
+    }
+
     #[track_caller]
     pub fn ended(self, exit: i32) -> Said {
         assert_eq!(self.exit, exit, "\n--- out\n{}\n--- err\n{}", self.out, self.err);
@@ -171,6 +177,14 @@ impl Said {
             .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}")))
             .collect()
     }
+}
+
+#[track_caller]
+pub fn without_digest(command: &str) -> &str {
+    let parts = command
+        .rsplit_once(" --digest ")
+        .filter(|(_, digest)| digest.len() == 16);
+    parts.unwrap_or_else(|| panic!("no digest in `{command}`")).0
 }
 
 pub fn unwrapped(text: &str) -> String {

@@ -9,6 +9,8 @@ use crate::place::{Place, Said};
 pub const TESTS: &[(&str, Test)] = tests![
     seeds_come_from_flags_then_the_environment_then_the_file,
     replay_says_whether_the_failure_came_again,
+    a_printed_command_says_reproduced_only_of_the_same_trial,
+    a_replay_leads_with_the_forbidden_finding_and_its_fault,
     a_kept_trial_with_another_digest_gets_a_warning,
     replay_follows_a_node_or_a_partition,
     one_seed_with_two_runs_is_reported,
@@ -57,9 +59,9 @@ fn replay_says_whether_the_failure_came_again(place: &Place) {
         (
             "bad.toml --seed 2",
             1,
-            "violation reproduced: lost-write: the only copy died\n  uid 2 is gone (at 1.500 s, step 17)",
+            "violation: lost-write: the only copy died\n  uid 2 is gone (at 1.500 s, step 17)",
         ),
-        ("bad.toml --seed 3", 0, "no failure reproduced: pass"),
+        ("bad.toml --seed 3", 0, "\npass\n"),
         (
             "known.toml --seed 2",
             0,
@@ -68,7 +70,7 @@ fn replay_says_whether_the_failure_came_again(place: &Place) {
         (
             "known.toml --seed 3",
             0,
-            "no failure reproduced: this seed does not show the expected lost-write",
+            "\nthis seed does not show the expected lost-write",
         ),
     ] {
         let said = place.trial(&format!("replay scenarios/{arguments}")).ended(exit);
@@ -81,6 +83,90 @@ fn replay_says_whether_the_failure_came_again(place: &Place) {
     );
     place.trial("replay scenarios/bad.toml --seed 2 --out here").ended(1);
     assert!(place.0.join("here/bad/2/record.json").is_file());
+}
+
+/// A worker commits what its pool has yet to process, and is then killed.
+const REFUNDS: &str = r#"
+duration = "20s"
+forbid = ["skipped"]
+topics = [{ name = "refunds", partitions = 2 }]
+producers = [{ name = "api", topic = "refunds", rate = 15, keys = { distribution = "uniform", count = 2 } }]
+services = [{ name = "psp", latency = "400ms" }]
+faults = [{ at = "15s", for = "1s", kill = "client refunder/1" }]
+
+[[workers]]
+name = "refunder"
+topics = ["refunds"]
+service = "psp"
+commit = "async-pool"
+tasks = 16
+consumer = { "session.timeout.ms" = 6000, "auto.commit.interval.ms" = 50 }
+"#;
+
+fn a_printed_command_says_reproduced_only_of_the_same_trial(place: &Place) {
+    place.write("refunds.toml", REFUNDS);
+    let run = place
+        .real("run refunds.toml --seeds 0..2 --out out --junit out/junit.xml")
+        .ended(1);
+    let printed = run.last_line();
+    let digest = place
+        .text("out/refunds/0/record.json")
+        .parse::<serde_json::Value>()
+        .unwrap()["digest"]
+        .take();
+    let flag = format!("--seed 0 --digest {}", digest.as_str().unwrap());
+    assert_eq!(printed, format!("trial replay refunds.toml {flag}"));
+    for file in [
+        "summary.json",
+        "summary.md",
+        "index.html",
+        "junit.xml",
+        "refunds/0/report.html",
+    ] {
+        assert!(place.text(&format!("out/{file}")).contains(&flag), "{file}");
+    }
+    let replay = printed.strip_prefix("trial ").unwrap();
+    place
+        .real(replay)
+        .ended(1)
+        .prints("violation reproduced: forbid: skipped");
+
+    place.write("refunds.toml", &REFUNDS.replace("rate = 15", "rate = 14"));
+    let edited = place.real(replay).ended(1);
+    assert!(edited.last_line().starts_with("another trial: "), "{}", edited.out);
+    assert_eq!(
+        place.real(&format!("{replay} --json")).json()[0]["stored_digest"],
+        digest
+    );
+    for said in [edited, place.real("replay refunds.toml --seed 0").ended(1)] {
+        assert!(
+            !said.prints("violation: forbid: skipped").out.contains("reproduced"),
+            "{}",
+            said.out
+        );
+    }
+    place
+        .real(&replay[..replay.len() - 1])
+        .ended(64)
+        .prints("16 hex digits");
+}
+
+fn a_replay_leads_with_the_forbidden_finding_and_its_fault(place: &Place) {
+    place.write("refunds.toml", REFUNDS);
+    let said = place.real("replay refunds.toml --seed 0").ended(1);
+    let (first, _) = said
+        .out
+        .split_once("\nretry-key-order: ")
+        .expect("the earlier, allowed finding is listed");
+    for words in [
+        "\nskipped-processing: ",
+        "(forbidden: worker pool",
+        "refunder/1 was killed",
+    ] {
+        assert!(first.contains(words), "no `{words}` in\n{first}");
+    }
+    place.write("refunds.toml", &REFUNDS.replace("forbid = [\"skipped\"]", ""));
+    assert!(!place.real("replay refunds.toml --seed 0").out.contains("(forbidden"));
 }
 
 fn a_kept_trial_with_another_digest_gets_a_warning(place: &Place) {

@@ -136,9 +136,12 @@ fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(place: &Plac
     assert!(first == pages("one"));
     let report = Report::read(&place.0.join("one/small/0"));
     assert_eq!(report.each("links", "href")[0], "../../index.html");
+    let digest = reports::record::load(&place.0.join("one/small/0/record.json"))
+        .unwrap()
+        .digest;
     assert_eq!(
         report.each("commands", "command"),
-        ["trial replay scenario.toml --seed 0"]
+        [format!("trial replay scenario.toml --seed 0 --digest {digest}")]
     );
 }
 
@@ -198,7 +201,7 @@ fn the_index_of_a_report_lists_signatures_also_after_a_merge(place: &Place) {
     for shown in [
         "<h1>1 of 2 scenarios failed</h1>",
         "<strong>lost-write: the only copy died</strong>",
-        "<pre>trial replay scenarios/bad.toml --seed 0</pre></td><td class=\"number\">5</td>",
+        "<pre>trial replay scenarios/bad.toml --seed 0 --digest 0000000000005bd1</pre></td><td class=\"number\">5</td>",
         "title=\"verdict: pass\">passed</span></td><td><strong>good</strong>",
     ] {
         assert!(index.contains(shown), "{shown}");

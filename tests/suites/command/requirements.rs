@@ -103,7 +103,7 @@ fn a_violation_outweighs_what_was_not_checked(place: &Place) {
     place.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
     let said = place.real("run a.toml --seed 0 --strict").ended(1);
     said.prints("failed; 1 requirement missed, 1 not checked");
-    assert_eq!(said.last_line(), "trial replay a.toml --seed 0");
+    assert_eq!(said.last_command(), "trial replay a.toml --seed 0");
 }
 
 fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(place: &Place) {

@@ -68,7 +68,7 @@ fn a_failing_run_ends_with_the_command_that_replays_it(place: &Place) {
     place.draw_plots();
     place.scenario("bad", "loses/2", "seeds = \"1..8\"");
     let said = place.trial("run scenarios").ended(1);
-    assert_eq!(said.last_line(), "trial replay scenarios/bad.toml --seed 2");
+    assert_eq!(said.last_command(), "trial replay scenarios/bad.toml --seed 2");
     let arguments = said.last_line().strip_prefix("trial ").expect("the command").to_owned();
     let again = place.trial(&arguments).ended(1);
     assert!(
@@ -105,11 +105,11 @@ fn a_failing_run_ends_with_the_command_that_replays_it(place: &Place) {
         &fs::read_to_string(place.0.join("scenarios/bad.toml")).expect("a file"),
     );
     let said = Said::by(place.command("run --seed 2").arg("scenarios/two words.toml")).ended(1);
-    assert_eq!(said.last_line(), "trial replay 'scenarios/two words.toml' --seed 2");
+    assert_eq!(said.last_command(), "trial replay 'scenarios/two words.toml' --seed 2");
     // One that would be a flag is not.
     fs::copy(place.0.join("scenarios/bad.toml"), place.0.join("-dash.toml")).expect("a file");
     let said = place.trial("run --seed 2 -- -dash.toml").ended(1);
-    assert_eq!(said.last_line(), "trial replay ./-dash.toml --seed 2");
+    assert_eq!(said.last_command(), "trial replay ./-dash.toml --seed 2");
     place.trial(&said.last_line()["trial ".len()..]).ended(1);
 }
 
@@ -128,14 +128,14 @@ fn a_quirk_from_the_command_line_is_planted_and_replayed(place: &Place) {
         .trial("run scenarios --quirk ack-before-isr --quirk truncate-to-high-watermark")
         .ended(1);
     let replay = "trial replay scenarios/clean.toml --seed 0 --quirk ack-before-isr --quirk truncate-to-high-watermark";
-    assert_eq!(said.last_line(), replay);
+    assert_eq!(said.last_command(), replay);
     place.trial(&replay["trial ".len()..]).ended(1);
     place.trial(&format!("{} --verify", &replay["trial ".len()..])).ended(1);
     let twice = place
         .trial("run scenarios --quirk ack-before-isr --quirk ack-before-isr")
         .ended(1);
     assert_eq!(
-        twice.last_line(),
+        twice.last_command(),
         "trial replay scenarios/clean.toml --seed 0 --quirk ack-before-isr"
     );
     // The kept file needs no flags: what was planted is in it.
@@ -207,7 +207,7 @@ fn expected_anomalies_must_be_found_and_others_not(place: &Place) {
         "{}",
         said.out
     );
-    assert_eq!(said.last_line(), "trial replay scenarios/strict.toml --seed 3");
+    assert_eq!(said.last_command(), "trial replay scenarios/strict.toml --seed 3");
     assert_eq!(
         place.trial("run scenarios/missing.toml").last_line(),
         "trial run scenarios/missing.toml"
@@ -271,7 +271,7 @@ fn measures_are_judged_and_reported(place: &Place) {
     for expected in [
         "measure missed: lag(reader) was 40 at 2 s, below 30 wanted",
         "measure met: failed() was 0, below 1 wanted",
-        "missed reproduced: measure: lag(reader)",
+        "missed: measure: lag(reader)",
     ] {
         assert!(replay.out.contains(expected), "{}", replay.out);
     }
@@ -324,7 +324,10 @@ fn json_is_one_object_a_trial(place: &Place) {
         "the rest goes to standard error: {}",
         said.err
     );
-    assert_eq!(said.err.lines().last(), Some("trial replay scenarios/a.toml --seed 2"));
+    assert_eq!(
+        said.err.lines().last().map(crate::place::without_digest),
+        Some("trial replay scenarios/a.toml --seed 2")
+    );
     let said = place.trial("replay scenarios/a.toml --seed 2 --json --verify").ended(1);
     assert_eq!(without_wall(&said.json()), without_wall(&lines[1..2]));
 }

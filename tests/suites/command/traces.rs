@@ -42,7 +42,7 @@ fn events(said: &Said) -> Vec<(u64, f64, &str)> {
 fn a_replay_that_stops_early_gives_no_verdict(place: &Place) {
     for follow in ["broker 2", "uid:5"] {
         let whole = replay(place, FAULTY, &["--follow", follow]).ended(1);
-        assert!(whole.out.contains("violation reproduced"), "{}", whole.out);
+        assert!(whole.out.contains("\nviolation: "), "{}", whole.out);
         let all = events(&whole);
         let (step, ..) = all[all.len() / 2];
         for (until, shown, is_before) in [
@@ -66,7 +66,7 @@ fn a_replay_that_stops_early_gives_no_verdict(place: &Place) {
 
 fn a_replay_that_ends_before_until_gives_its_verdict(place: &Place) {
     let said = replay(place, FAULTY, &["--follow", "uid:5", "--until", "1h"]).ended(1);
-    assert!(said.out.contains("violation reproduced"), "{}", said.out);
+    assert!(said.out.contains("\nviolation: "), "{}", said.out);
     // The scenario's own limit is not the requested end.
     let limited = format!("{FAULTY}limits = {{ events = 100 }}");
     let said = replay(place, &limited, &["--until", "1h"]).ended(2);

@@ -7,6 +7,7 @@ use reports::chart::{self, Anomaly};
 use reports::checked::{Checked, Comparison};
 use reports::diagnosis::{self, Diagnosis, SHRUNK_FOLDER};
 use reports::escape::relative_path;
+use reports::escape::shell_word;
 use reports::numbers::{counted, thousands};
 use reports::outcome::Outcome;
 use reports::record::{FindingLine, Miss, RunRecord, Totals};
@@ -375,7 +376,11 @@ fn commands(trial: &Trial<'_>, diagnosis: Option<&Diagnosis>) -> Vec<Command> {
             vec![command(Purpose::Replay, "Replay it", "trial replay .".to_owned())]
         }
         _ if trial.folder.join(SCENARIO).is_file() => vec![
-            command(Purpose::Replay, "Replay it", of_file("replay")),
+            command(
+                Purpose::Replay,
+                "Replay it",
+                format!("{} --digest {}", of_file("replay"), shell_word(&trial.record.digest)),
+            ),
             command(Purpose::Shrink, "Shrink it", of_file("shrink")),
             command(Purpose::Why, "Find what it needs", of_file("why")),
         ],

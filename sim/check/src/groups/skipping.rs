@@ -23,8 +23,8 @@ use crate::model::groups::copies::Copied;
 use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
 use crate::model::placement::PlacedBatch;
-use crate::model::witness::{Evidence, Line};
-use crate::model::{Harm, Model, Partition, Scene};
+use crate::model::witness::{Evidence, Line, Noted, OfGroup};
+use crate::model::{Harm, Model, Nodes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::scenario::lint::safe_commit_hint;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
@@ -74,6 +74,8 @@ struct EarlyCommit {
     at: At,
     requested: Option<At>,
     coordinator: NodeId,
+    /// The member that had the partition then.
+    owner: Option<NodeId>,
     offset: Offset,
     unfinished: Vec<(Offset, Option<Uid>)>,
     clause: Option<Clause>,
@@ -136,6 +138,7 @@ impl SkippedProcessing {
                     at: scene.at,
                     requested,
                     coordinator: scene.node,
+                    owner: group.owners.owner(scene.nodes, partition),
                     offset,
                     unfinished,
                     clause,
@@ -229,7 +232,7 @@ impl EarlyCommit {
         };
         let ruling = self.clause.map_or(Ruling::Violation, Ruling::from);
         let shape = "an offset was committed past unprocessed records";
-        let coordinator = scene.nodes.named(self.coordinator);
+        let (nodes, coordinator) = (scene.nodes, scene.nodes.named(self.coordinator));
         scene.earlier(self.at).rule_counting(Check::SkippedProcessing, ruling, shape, &group.notes, count, || {
             let (id, offset, label) = (&group.id, self.offset, model.label(partition));
             let were = if records.len() == 1 { "was" } else { "were" };
@@ -247,8 +250,31 @@ impl EarlyCommit {
                 at,
                 text: format!("a member requested the commit of offset {offset} of {label} before offset {first} was processed"),
             });
-            Evidence::from(text).on(partition).and(requested).because(self.at, format!("{coordinator} accepted the commit"))
+            let evidence = Evidence::from(text).on(partition).and(requested);
+            let interruption = is_lost.then(|| self.interruption(nodes, group, partition)).flatten();
+            evidence.because(self.at, format!("{coordinator} accepted the commit")).and(interruption)
         });
+    }
+
+    /// What ended the owner's work on the partition after the commit.
+    fn interruption(&self, nodes: &Nodes, group: &Group, partition: TopicPartition) -> Option<Line> {
+        // If the notes no longer reach back to the commit, the first of them may be about a later incident.
+        group
+            .notes
+            .newest_first()
+            .last()
+            .filter(|oldest| oldest.at <= self.at)?;
+        let end = group.notes.since(self.at).find(|note| {
+            matches!(
+                note.what,
+                Noted::OfGroup {
+                    what: OfGroup::Died | OfGroup::Lost,
+                    ..
+                }
+            ) && Some(note.node) == self.owner
+                && note.what.is_about(partition)
+        })?;
+        Some(group.notes.line(end, nodes))
     }
 }
 

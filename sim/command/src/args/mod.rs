@@ -490,6 +490,9 @@ pub struct ReplayArgs {
     /// wrote into the file]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,
+    /// The digest of the trial to reproduce. The replay says if it has run another
+    #[arg(long, value_name = "HEX", value_parser = sim_engine::sweep::seed::digest)]
+    pub digest: Option<u64>,
     /// Run the scenario's real programs, or the command after `--`, in virtual time. Without this flag, commands in the
     /// file are never run
     #[arg(long)]

@@ -62,7 +62,6 @@ pub fn replay_all(
         finding.name.insert_str(0, "regressions/");
         let regression = replay(&finding, backend, store, voice).unwrap_or_else(|error| {
             voice.report(error.render(voice.terminal));
-            // The error may quote a line with a secret, and summaries are uploaded.
             let reason = "it could not be replayed; the command below says why";
             Regression {
                 summary: without_verdict(&finding, reason),
@@ -124,7 +123,8 @@ fn replay(finding: &Found, backend: &Backend<'_>, store: &Store, voice: &mut Voi
     }
 
     let tally = Tally::of(&finished.outcome, finished.wall, story::evidence);
-    let replay = |seed| command("replay", &finding.path, &format!(" --seed {seed} --exec"), &[]);
+    let digest = crate::summary::digest_flag(finished.outcome.digest);
+    let replay = |seed| command("replay", &finding.path, &format!(" --seed {seed} --exec{digest}"), &[]);
     let mut summary = without_verdict(finding, &comparison);
     if exit == Exit::AsExpected || !tally.failures.is_empty() {
         let judged = summarize(&scenario, &Notes::default(), &tally, false, replay);

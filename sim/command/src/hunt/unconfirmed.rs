@@ -51,7 +51,11 @@ impl Pending {
                 None => command(
                     "replay",
                     &folder.join("scenario.toml"),
-                    &format!(" --seed {}", outcome.seed),
+                    &format!(
+                        " --seed {}{}",
+                        outcome.seed,
+                        crate::summary::digest_flag(outcome.digest)
+                    ),
                     &[],
                 ),
             },

@@ -44,9 +44,9 @@ impl Run<'_> {
         folder: &Path,
     ) -> Result<(), BandsError> {
         let mut bands = Bands::default();
-        for (index, curves) in &collected.curves {
+        for (index, digest, curves) in &collected.curves {
             let mut curves = curves.clone();
-            curves.replay = self.replay(swept, *index, curves.seed);
+            curves.replay = self.replay(swept, *index, curves.seed, Some(*digest));
             let compare = self.plan.scenarios[*index].0.scenario.compare.as_deref();
             bands.add(&self.keys[*index], compare, curves);
         }

@@ -25,7 +25,7 @@ use crate::exit::Exit;
 use crate::plan::{Mode, not_run};
 use crate::publish::Publish;
 use crate::shard::Shard;
-use crate::summary::{command, results};
+use crate::summary::{command, digest_flag, results};
 use crate::verdict::{Occasion, verdict_text};
 use crate::voice::Voice;
 
@@ -139,7 +139,10 @@ impl Run<'_> {
                 let command = self.diagnosis_command(verb, swept, &summary.row.scenario, outcome.seed);
                 lines.extend(command.map(|command| format!("{verb}: {command}")));
             }
-            lines.push(format!("replay: {}", self.replay(swept, 0, outcome.seed)));
+            lines.push(format!(
+                "replay: {}",
+                self.replay(swept, 0, outcome.seed, Some(outcome.digest))
+            ));
         }
         voice.remark(lines.join("\n"));
         voice.say(verdict_text(
@@ -195,12 +198,13 @@ impl Run<'_> {
     }
 
     /// The command that runs a trial again: from its seed, or else from its recording.
-    pub(super) fn replay(&self, swept: &Swept, scenario: usize, seed: u64) -> String {
+    pub(super) fn replay(&self, swept: &Swept, scenario: usize, seed: u64, digest: Option<u64>) -> String {
+        let digest = digest.map(digest_flag).unwrap_or_default();
         if self.executor.runs_programs() {
             // The kept scenario has the command, and says what the programs were.
             let is_repeatable = self.executor.is_deterministic() && !swept.unrepeatable.contains(&(scenario, seed));
             let flags = if is_repeatable {
-                format!(" --seed {seed} --exec")
+                format!(" --seed {seed} --exec{digest}")
             } else {
                 String::new()
             };
@@ -213,7 +217,7 @@ impl Run<'_> {
             &loaded.path,
             &format!(" --seed {seed}"),
             &self.plan.overrides_of(loaded).arguments(),
-        )
+        ) + &digest
     }
 
     /// Plots the scenarios that share a `compare` value side by side, for the index.
@@ -235,7 +239,7 @@ impl Run<'_> {
                 // No seed is known to show it, so the trials that ran must, unless one of them failed.
                 true => tally.failures.is_empty(),
             };
-            let replay = |seed| self.replay(swept, index, seed);
+            let replay = |seed| self.replay(swept, index, seed, tally.digest(seed));
             let mut summary = ScenarioSummary {
                 key: self.keys[index].clone(),
                 file: loaded.path.display().to_string(),

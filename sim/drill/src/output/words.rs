@@ -346,9 +346,14 @@ pub(super) fn cell(cell: &Cell) -> String {
 /// The command that repeats a row of the drill in `folder`.
 pub(super) fn replay(results: &Results, row: &Row, folder: &Path) -> String {
     let file = folder.join(&row.folder).join("scenario.toml");
+    let digest = row
+        .digest
+        .as_ref()
+        .map(|digest| format!(" --digest {}", shell_word(digest)));
     format!(
-        "trial replay {} --seed {}",
+        "trial replay {} --seed {}{}",
         shell_word(&file.to_string_lossy()),
-        results.seed
+        results.seed,
+        digest.unwrap_or_default()
     )
 }

@@ -31,7 +31,7 @@ impl Trial {
         let run_trial = |scenario: &Scenario, seed, wanted: Wanted<'_>| {
             let mut outcome = self.run_seed(scenario, seed, wanted);
             if let Some(timeline) = &mut outcome.timeline {
-                timeline.commands = self.commands(run.seed);
+                timeline.commands = self.commands(run.seed, run.digest);
             }
             outcome
         };

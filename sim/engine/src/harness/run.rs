@@ -20,14 +20,17 @@ use crate::runner::{Outcome, Own, Wanted, on_fresh_thread, run_planned};
 use crate::scenario::Scenario;
 use crate::sweep::engine::{Engine, Execute, Job};
 use crate::sweep::keep::Store;
-use crate::sweep::seed::Seed;
-use crate::sweep::story::listed_evidence;
+use crate::sweep::seed::{self, Seed};
+use crate::sweep::story::{another_trial, listed_evidence};
 use crate::sweep::summary::{Notes, summarize};
 use crate::sweep::tally::Tally;
 use crate::verdict::Word;
 
 /// The environment variable that names the seed to look at.
 const SEED_VARIABLE: &str = "TRIAL_SEED";
+
+/// The environment variable with the digest that this seed is expected to give.
+const DIGEST_VARIABLE: &str = "TRIAL_DIGEST";
 
 /// Of how many trials of one signature a sweep keeps files.
 const KEPT: usize = 3;
@@ -112,7 +115,7 @@ impl Trial {
                 None => execute(wanted),
             })?;
             if let Some(timeline) = &mut finished.outcome.timeline {
-                timeline.commands = self.commands(job.seed);
+                timeline.commands = self.commands(job.seed, finished.outcome.digest);
             }
             finished.outcome = finished.outcome.with_notes(&notes.all);
             Ok(finished)
@@ -141,7 +144,9 @@ impl Trial {
         let swept = engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
             single = (!is_sweep).then_some(finished);
         });
-        let summary = summarize(&scenario, &notes, &swept.tallies[0], is_sweep, |seed| self.replay(seed));
+        let summary = summarize(&scenario, &notes, &swept.tallies[0], is_sweep, |seed| {
+            self.replay(seed, swept.tallies[0].digest(seed))
+        });
         let doubts = Listing::of(summary.row.requirements()).not_checked_text();
         let mut sweep = Sweep {
             summary,
@@ -155,10 +160,10 @@ impl Trial {
         };
         let mut run = single.map(|finished| Run {
             folder: finished.folder.or_else(|| sweep.folders.get(&first).cloned()),
+            replay: self.replay(first, Some(finished.outcome.digest)),
             outcome: finished.outcome,
             troubles: sweep.troubles.clone(),
             doubts: sweep.doubts.clone(),
-            replay: self.replay(first),
         });
         if let Some(run) = run.as_mut().filter(|_| is_inspected) {
             run.troubles.extend(inspect(run, trace.as_deref()));
@@ -170,7 +175,8 @@ impl Trial {
     }
 
     pub(super) fn read(&self) -> (Scenario, Notes) {
-        self.parse().unwrap_or_else(|error| panic!("{}", error.render(false)))
+        self.parse()
+            .unwrap_or_else(|error| panic!("{}", reports::secrets::redact(&error.render(false))))
     }
 
     /// Runs one trial. A panic that no program's process could be ended for is its outcome.
@@ -186,11 +192,11 @@ impl Trial {
     }
 
     /// The commands that a trial's report gives.
-    pub(super) fn commands(&self, seed: u64) -> Vec<Command> {
+    pub(super) fn commands(&self, seed: u64, digest: u64) -> Vec<Command> {
         let command = |purpose, label: &str, prefix: &str| Command {
             purpose,
             label: label.to_owned(),
-            command: format!("{prefix}{}", self.replay(seed)),
+            command: format!("{prefix}{}", self.replay(seed, Some(digest))),
         };
         vec![
             command(timeline::Purpose::Replay, "Replay it", ""),
@@ -200,9 +206,12 @@ impl Trial {
     }
 
     /// The command that shows a trial again.
-    fn replay(&self, seed: u64) -> String {
+    fn replay(&self, seed: u64, digest: Option<u64>) -> String {
+        let digest = digest
+            .map(|digest| format!(" {DIGEST_VARIABLE}={digest:016x}"))
+            .unwrap_or_default();
         let test = self.test.as_ref().map(|test| format!(" {}", shell_word(test)));
-        format!("{SEED_VARIABLE}={seed} cargo test{}", test.unwrap_or_default())
+        format!("{SEED_VARIABLE}={seed}{digest} cargo test{}", test.unwrap_or_default())
     }
 }
 
@@ -220,6 +229,14 @@ pub(super) fn assert_is_whole(Outcome { seed, judgement, .. }: &Outcome) {
 fn inspect(run: &Run, trace: Option<&Path>) -> Option<String> {
     let story = run.story();
     println!("{story}");
+    if let Some(text) = std::env::var(DIGEST_VARIABLE).ok().filter(|text| !text.is_empty()) {
+        let expected = match seed::digest(&text) {
+            Ok(expected) => expected,
+            Err(error) => return Some(format!("{DIGEST_VARIABLE} is `{text}`, but {error}")),
+        };
+        let line = another_trial(run, expected);
+        println!("{}", line.as_deref().unwrap_or("reproduced: the same digest"));
+    }
     let (folder, trace) = run.folder.as_ref().zip(trace)?;
     let kept = (Output::at(&folder.join("trace.txt")).take(trace))
         .and_then(|()| Output::at(&folder.join("story.txt")).write(story.as_bytes()));
@@ -258,9 +275,12 @@ mod tests {
     fn a_replay_names_the_test_that_it_runs_in() {
         let mut trial = Trial::from_toml(STAGE);
         trial.test = Some("billing::survives".to_owned());
-        assert_eq!(trial.replay(7), "TRIAL_SEED=7 cargo test billing::survives");
+        assert_eq!(
+            trial.replay(7, Some(0xab)),
+            "TRIAL_SEED=7 TRIAL_DIGEST=00000000000000ab cargo test billing::survives"
+        );
         trial.test = None;
-        assert_eq!(trial.replay(0), "TRIAL_SEED=0 cargo test");
+        assert_eq!(trial.replay(0, None), "TRIAL_SEED=0 cargo test");
     }
 
     #[test]

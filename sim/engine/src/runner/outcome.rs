@@ -176,8 +176,9 @@ impl Outcome {
     pub(crate) fn first_findings(&self) -> Vec<(&Finding, u64)> {
         let kind = |finding: &Finding| match finding.ruling {
             Ruling::Violation => 0,
-            Ruling::Allowed(_) => 1,
-            Ruling::Unknown(_) => 2,
+            Ruling::Allowed(_) if self.limit_missed_by(finding).is_some() => 1,
+            Ruling::Allowed(_) => 2,
+            Ruling::Unknown(_) => 3,
         };
         let mut first: Vec<&Finding> = self.findings.kept().iter().collect();
         first.sort_by_key(|finding| (kind(finding), finding.check, finding.at.time));

@@ -73,6 +73,16 @@ fn parse_seed(text: &str) -> Result<u64, SeedError> {
     number.map_err(|_| SeedError::NotASeed)
 }
 
+/// Reads a digest as Trial prints it.
+///
+/// # Errors
+/// If it is not 16 hex digits, as when a pasted command was cut off.
+#[doc(hidden)]
+pub fn digest(text: &str) -> Result<u64, &'static str> {
+    let digest = u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
+    digest.ok_or("a digest has 16 hex digits")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -65,6 +65,18 @@ pub fn remarks(outcome: &Outcome) -> String {
     warnings.chain(notes).map(|line| terminal(&line) + "\n").collect()
 }
 
+/// The line for a replay that has not given the `expected` digest.
+#[doc(hidden)]
+pub fn another_trial(outcome: &Outcome, expected: u64) -> Option<String> {
+    (outcome.digest != expected).then(|| {
+        format!(
+            "another trial: its digest is {:016x}, not {expected:016x}, so the scenario, the programs, the flags or \
+             Trial's version have changed",
+            outcome.digest
+        )
+    })
+}
+
 fn faults(outcome: &Outcome) -> Vec<String> {
     let mut lines = vec![format!(
         "{} of {} faults took effect",
@@ -81,15 +93,20 @@ fn faults(outcome: &Outcome) -> Vec<String> {
     lines
 }
 
-/// The first finding of each check and ruling, with its witness. What users notice comes before the cluster's internals.
+/// The first finding of each check and ruling, with its witness. What the scenario forbids comes first, and what users
+/// notice before the cluster's internals.
 fn findings(outcome: &Outcome) -> Vec<String> {
     let mut lines = Vec::new();
     let mut firsts = outcome.first_findings();
-    firsts.sort_by_key(|(finding, _)| finding.check.words().is_some());
+    firsts.sort_by_key(|(finding, _)| finding.check.words().is_some() && outcome.limit_missed_by(finding).is_none());
     for (finding, count) in firsts {
         let ruling = match &finding.ruling {
             Ruling::Violation => "violation".to_owned(),
-            Ruling::Allowed(clause) => format!("allowed: {clause}"),
+            Ruling::Allowed(clause) => match outcome.limit_missed_by(finding) {
+                Some(limit) if limit.kind == Kind::Forbid => format!("forbidden: {clause}"),
+                Some(_) => format!("more than `at_most` permits: {clause}"),
+                None => format!("allowed: {clause}"),
+            },
             Ruling::Unknown(reason) => format!("cannot be decided: {reason}"),
         };
         let (at, count) = (finding.at, finding.check.unit().show(count));

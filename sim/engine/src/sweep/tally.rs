@@ -51,6 +51,9 @@ pub struct Tally {
     pub allowed: BTreeMap<String, AllowedCount>,
     /// Trials that did not come out as expected, by signature.
     pub failures: BTreeMap<Signature, Group>,
+    /// The lowest seed, and the digest of its trial.
+    #[doc(hidden)]
+    pub first_digest: Option<(u64, u64)>,
 }
 
 /// Failures of one signature.
@@ -60,6 +63,10 @@ pub struct Group {
     pub count: u64,
     /// The lowest seeds, at most [`Group::SEEDS`], with the evidence of each.
     pub first: BTreeMap<u64, String>,
+    /// The lowest seed, and the digest of its trial.
+    #[doc(hidden)]
+    #[serde(default)]
+    pub first_digest: Option<(u64, u64)>,
 }
 
 impl Group {
@@ -68,6 +75,7 @@ impl Group {
 
     fn merge(&mut self, other: Group) {
         self.count += other.count;
+        self.first_digest = self.first_digest.into_iter().chain(other.first_digest).min();
         self.first.extend(other.first);
         while self.first.len() > Group::SEEDS {
             self.first.pop_last();
@@ -80,9 +88,17 @@ impl Tally {
     #[must_use]
     pub fn of(outcome: &Outcome, wall: Duration, evidence: fn(&Outcome) -> String) -> Tally {
         let judgement = &outcome.judgement;
+        let first_digest = Some((outcome.seed, outcome.digest));
         let failure = judgement.failure().map(|signature| {
             let first = BTreeMap::from([(outcome.seed, evidence(outcome))]);
-            (signature.clone(), Group { count: 1, first })
+            (
+                signature.clone(),
+                Group {
+                    count: 1,
+                    first,
+                    first_digest,
+                },
+            )
         });
         let found = |value: u64| judgement.found.iter().map(move |check| ((*check).to_owned(), value));
         Tally {
@@ -102,12 +118,23 @@ impl Tally {
             first_found: found(outcome.seed).collect(),
             allowed: allowed(outcome),
             failures: failure.into_iter().collect(),
+            first_digest,
         }
+    }
+
+    /// The digest of a seed's trial, if that seed is the lowest of all or of a signature.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn digest(&self, seed: u64) -> Option<u64> {
+        let of_failures = self.failures.values().filter_map(|group| group.first_digest);
+        let mut known = of_failures.chain(self.first_digest);
+        known.find_map(|(first, digest)| (first == seed).then_some(digest))
     }
 
     /// Adds the trials of `other`.
     pub fn merge(&mut self, other: Tally) {
         self.trials += other.trials;
+        self.first_digest = self.first_digest.into_iter().chain(other.first_digest).min();
         self.sim_nanos = self.sim_nanos.saturating_add(other.sim_nanos);
         self.wall_nanos = self.wall_nanos.saturating_add(other.wall_nanos);
         self.records_acked += other.records_acked;

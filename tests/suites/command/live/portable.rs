@@ -145,7 +145,7 @@ fn a_failure_that_moves_to_another_seed_is_not_fixed(place: &Place) {
     shrink_job(place, "exit 1");
     job(place, "[ $((TRIAL_SEED % 4)) != 3 ]");
     let said = place.real("replay small.toml --exec --json").ended(1);
-    said.prints("reproduced with other seeds: 2 of 8 nearby seeds")
+    said.prints("found with other seeds: 2 of 8 nearby seeds")
         .prints("--seed 3");
     assert_eq!(said.json()[0]["nearby"]["reproduced"], serde_json::json!([3, 7]));
     place
@@ -169,7 +169,7 @@ fn a_committed_finding_is_a_case_of_the_hunt(place: &Place) {
     hunt(1, 1).prints(SAME);
     assert!(place.text("ci/index.html").contains("regressions/bug/0/report.html"));
     job(place, "[ $TRIAL_SEED != 3 ]");
-    assert_eq!(hunt(1, 1).last_line(), "trial replay found/bug.toml --seed 3 --exec");
+    assert_eq!(hunt(1, 1).last_command(), "trial replay found/bug.toml --seed 3 --exec");
     job(place, "exit 0");
     hunt(0, 0).prints("probably fixed");
     place.write("found/bug.toml", "duration =");

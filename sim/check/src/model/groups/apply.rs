@@ -14,7 +14,9 @@ use super::coordinators::Term;
 use super::offsets::{OffsetCommit, OperatorReset};
 use super::work::Flags;
 use crate::client_libraries::{poll_limit, reset_policy};
-use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought};
+use crate::history::{
+    At, CommitEnded, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought,
+};
 use crate::model::names::error_text;
 use crate::model::witness::{Noted, OfGroup};
 use crate::model::{Harm, Model, Scene};
@@ -413,7 +415,7 @@ impl Model {
     }
 
     /// The process of the scene's node ended.
-    pub(crate) fn member_stopped(&mut self, scene: &Scene<'_>) {
+    pub(crate) fn member_stopped(&mut self, scene: &Scene<'_>, event: &Environment) {
         let Some(&index) = self.groups.of_node.get(&scene.node) else {
             return;
         };
@@ -423,7 +425,10 @@ impl Model {
             index,
             OfGroup::Died,
             &[],
-            format!("the process of {} ended", scene.name()),
+            match event {
+                Environment::Killed => format!("{} was killed", scene.name()),
+                _ => format!("the process of {} ended", scene.name()),
+            },
         );
     }
 }

@@ -9,7 +9,7 @@ use super::Outcome;
 use super::signature::Signature;
 use crate::scenario::Scenario;
 use crate::units::show_count;
-use crate::verdict::{Check, Clause, Findings, Ruling};
+use crate::verdict::{Check, Clause, Finding, Findings, Ruling};
 
 /// What a trial has shown.
 #[derive(Clone, Copy)]
@@ -181,6 +181,21 @@ impl Limit {
                 Some(format!("{sentence}, {wanted}{}", example.unwrap_or_default()))
             }
         }
+    }
+}
+
+impl Outcome {
+    /// The missed `forbid` or `at_most` that a finding counts against, although Kafka's contract allows it.
+    pub(crate) fn limit_missed_by(&self, finding: &Finding) -> Option<&Requirement> {
+        let Ruling::Allowed(_) = finding.ruling else {
+            return None;
+        };
+        self.details.requirements.iter().find(|limit| {
+            let is_counted = |count: Count| count.checks().contains(&finding.check.id());
+            limit.status == Status::Missed
+                && matches!(limit.kind, Kind::Forbid | Kind::AtMost)
+                && (limit.name == finding.check.title() || Count::from_name(&limit.name).is_some_and(is_counted))
+        })
     }
 }
 
