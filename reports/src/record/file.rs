@@ -20,7 +20,7 @@ pub enum SaveError {
         why: Invalid,
     },
     /// The file system refused.
-    #[error("save {}: {source}\nhint: create the folder, make room or choose another one with --out", path.display())]
+    #[error("save {}: {source}\nhint: make room or choose another folder with --out", path.display())]
     Io {
         /// Where it should have gone.
         path: PathBuf,

@@ -354,6 +354,7 @@ fn a_record_that_contradicts_itself_is_neither_saved_nor_left_in_part() {
         assert!(error.contains(message), "{error}");
         assert!(!path.exists());
     }
-    let nowhere = path.with_file_name("no-such-folder").join("record.json");
+    save(&good, &path).expect("saves");
+    let nowhere = path.join("record.json");
     assert!(matches!(save(&good, &nowhere), Err(SaveError::Io { .. })));
 }

@@ -61,6 +61,17 @@ fn leaves_edited_and_foreign_files() {
 }
 
 #[test]
+fn reads_a_stored_list() {
+    let dir = scratch("whole-stored");
+    let list = "0000000000000001 my file\n78af5f94892f3950 my file\n\ntorn";
+    fs::write(dir.join(".trial-checksums"), list).unwrap();
+    for (content, author) in [("abc", Author::Trial), ("abd", Author::Edited)] {
+        fs::write(dir.join("my file"), content).unwrap();
+        assert_eq!(Output::at(&dir.join("my file")).author(), author);
+    }
+}
+
+#[test]
 fn an_unlisted_file_is_recognised_only_in_its_own_format() {
     let path = scratch("whole-unlisted").join("summary.md");
     fs::write(&path, SUMMARY).unwrap();
