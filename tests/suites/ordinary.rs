@@ -16,8 +16,9 @@ fn load(text: &str) -> Scenario {
     }
 }
 
-/// The file without the two causes of true violations: a voter that loses its disk beside other faults, and a poll that
-/// outlasts its transaction.
+/// The file without the three causes of true violations: a voter that loses its disk beside other faults, a poll that
+/// outlasts its transaction, and an older client's transaction that waits for a partition which its topic lacks after
+/// being created again automatically.
 fn load_without_hazards(mut text: String) -> Scenario {
     let wipes_voter = !text.contains("dedicated_controllers") || text.contains("wipe = \"the controller\"");
     let fault_count = text.lines().filter(|line| line.starts_with("  { at = ")).count();
@@ -28,6 +29,9 @@ fn load_without_hazards(mut text: String) -> Scenario {
     for workers in &mut scenario.workers {
         if workers.transactions.is_some() {
             workers.consumer.max_poll_records = workers.consumer.max_poll_records.min(20);
+            if workers.producer.trial_transaction_version < 2 && text.contains("delete_topic") {
+                scenario.cluster.config.auto_create_topics_enable = false;
+            }
         }
     }
     scenario

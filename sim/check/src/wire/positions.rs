@@ -184,11 +184,12 @@ impl Rule for Positions {
 impl Positions {
     /// Whether a consumer that does not seek has yet to read a partition, or its group to commit an offset in it.
     fn may_be_unread(&self, scene: &Scene<'_>, model: &Model, partition: TopicPartition) -> bool {
-        let group = model.groups.of_member(scene.node);
-        self.0.get(&(scene.node, partition)).is_none_or(|position| {
-            !matches!(position.stage, Stage::Seeking(_))
-                && (position.read.is_none() || group.is_some_and(|group| group.position(partition).is_none()))
-        })
+        let own = self.0.get(&(scene.node, partition));
+        let is_unread = match model.groups.of_member(scene.node) {
+            Some(group) => group.position(partition).is_none(),
+            None => own.is_none_or(|own| own.read.is_none()),
+        };
+        is_unread && !own.is_some_and(|own| matches!(own.stage, Stage::Seeking(_)))
     }
 
     fn of(&mut self, scene: &Scene<'_>, partition: TopicPartition) -> &mut Position {

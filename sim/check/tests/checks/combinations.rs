@@ -28,8 +28,8 @@ cluster = { brokers = 3, network = { latency_mean = "10ms" }, zones = ["a", "b",
 topics = [{ name = "orders" }]
 producers = [{ name = "shop", topic = "orders", rate = 60, stop = "3s" }]
 consumers = [
-  { name = "a", topic = "orders", start = "3s", config = { "client.rack" = "a", "fetch.max.bytes" = 300, "metadata.max.age.ms" = 200 } },
-  { name = "b", topic = "orders", start = "3s", config = { "client.rack" = "b", "fetch.max.bytes" = 300, "metadata.max.age.ms" = 200 } },
+  { name = "a", topic = "orders", start = "3s", config = { "auto.offset.reset" = "earliest", "client.rack" = "a", "fetch.max.bytes" = 300, "metadata.max.age.ms" = 200 } },
+  { name = "b", topic = "orders", start = "3s", config = { "auto.offset.reset" = "earliest", "client.rack" = "b", "fetch.max.bytes" = 300, "metadata.max.age.ms" = 200 } },
 ]"#;
     let empty = Altered::Returned(|response| {
         if let Response::Fetch(body) = response {
@@ -61,7 +61,7 @@ cluster = { brokers = 1, config = { "quota.window.num" = 3, "log.tail.cache.byte
 quotas = [{ client_id = "<default>", consumer_byte_rate = "10kB/s" }]
 topics = [{ name = "orders", replication_factor = 1 }]
 producers = [{ name = "shop", topic = "orders", stop = "2s", rate = 40, record_size = 500, config = { "batch.size" = 100 } }]
-consumers = [{ name = "billing", topic = "orders", start = "6s", config = { "max.partition.fetch.bytes" = 15000, "fetch.max.bytes" = 15000 } }]
+consumers = [{ name = "billing", topic = "orders", start = "6s", config = { "auto.offset.reset" = "earliest", "max.partition.fetch.bytes" = 15000, "fetch.max.bytes" = 15000 } }]
 faults = [{ at = "5s", for = "100ms", when = "requests(Fetch, billing/1) >= 1", delay = "3ms", kill = "client billing/1" }]"#;
     assert_found(
         scenario,

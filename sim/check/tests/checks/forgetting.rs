@@ -143,7 +143,7 @@ fn findings_about_records_that_were_deleted_long_ago_are_unchanged() {
         (
             IDEMPOTENT,
             "after",
-            "consumers = [{ name = 'late', topic = 'orders', start = '50s' }]",
+            "consumers = [{ name = 'late', topic = 'orders', start = '50s', config = { 'auto.offset.reset' = 'earliest' } }]",
             Check::DeletedUnread,
         ),
     ] {

@@ -229,8 +229,9 @@ fn a_repeat_after_a_reset_is_not_needless_but_breaks_exactly_once_without_transa
 #[test]
 fn a_rewind_excuses_no_repeat_below_its_target() {
     // After the reset, another group copies the old records again. They are too few to look like a fan-out.
-    let workers =
-        format!("workers = [{{ name = 'audit', start = '12s', stop = '15s', topics = ['orders'], {FORWARDS} }},");
+    let workers = format!(
+        "workers = [{{ name = 'audit', start = '12s', stop = '15s', topics = ['orders'], consumer.auto.offset.reset = 'earliest', {FORWARDS} }},"
+    );
     let text = reset_of_pipeline()
         .replace("workers = [", &workers)
         .replace("14s", "20s")
@@ -291,7 +292,7 @@ fn a_stalled_broker_serves_reads_until_all_of_its_io_threads_wait() {
     let text = with_faults(
         &STALL.replace("false", "true"),
         "{ at = '7s', for = '2s', kill = 'client audit/1' }",
-    ) + "\nconsumers = [{ name = 'audit', topic = 'orders', start = '5s' }]";
+    ) + "\nconsumers = [{ name = 'audit', topic = 'orders', start = '5s', config = { 'auto.offset.reset' = 'earliest' } }]";
     assert!(count(&text, Count::Repeated) > 0);
     let one_thread = text.replace("brokers = 2", "brokers = 2, config = { 'num.io.threads' = 1 }");
     assert_eq!(count(&one_thread, Count::Repeated), 0);

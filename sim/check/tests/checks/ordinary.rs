@@ -136,7 +136,7 @@ fn flood(worker: &str, faults: &str) -> String {
 #[test]
 fn the_partitions_of_a_slow_consumer_wait_for_one_fetch_but_not_for_many() {
     let workers = flood(
-        "processing = '400ms', consumer = { 'max.partition.fetch.bytes' = 999999 }, start = '29s'",
+        "processing = '400ms', consumer = { 'auto.offset.reset' = 'earliest', 'max.partition.fetch.bytes' = 999999 }, start = '29s'",
         "",
     );
     let consumers = workers
@@ -276,7 +276,7 @@ fn a_transaction_has_not_read_its_own_retries_that_were_deleted() {
         cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
         topics = [{ name = "orders" }, { name = "retry" }, { name = "dead" }]
         producers = [{ name = "shop", topic = "orders", rate = 10 }]
-        workers = [{ name = "billing", topics = ["orders"], program = "retry-topic", retry_topic = "retry", dead_letter_topic = "dead", failure = 0.5, attempts = 2, backoff = "10ms", commit = "transaction", transactions = { duration = "4s" } }]
+        workers = [{ name = "billing", topics = ["orders"], program = "retry-topic", retry_topic = "retry", dead_letter_topic = "dead", failure = 0.5, attempts = 2, backoff = "10ms", commit = "transaction", transactions = { duration = "4s" }, consumer = { "auto.offset.reset" = "earliest", "isolation.level" = "read_committed" } }]
         faults = [{ at = "9s", delete_records = { topic = "retry" } }]"#;
     assert!(assert_passes(scenario).allowed(Check::DeletedUnread) > 0);
     let without_a_jump = Altered::Facts(|event| {

@@ -9,7 +9,7 @@ use sim_history::history::Traffic;
 use sim_history::verdict::{Check, Findings};
 
 const MISSED_HIGH_WATERMARK: &str = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
-const WITH_RACK: &str = r#"config = { "client.rack" = "b" }"#;
+const WITH_RACK: &str = r#"config = { "auto.offset.reset" = "earliest", "client.rack" = "b" }"#;
 
 /// The regression scenario, with these keys for its consumer and these further lines.
 fn judged(consumer: &str, more: &str) -> Judged {

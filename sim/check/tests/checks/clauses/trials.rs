@@ -26,7 +26,7 @@ const BIT_ROT: &str = r#"duration = "7s"
     cluster = { brokers = 1, config = { "log.tail.cache.bytes" = 500, "trial.verify.reads" = false } }
     topics = [{ name = "orders", replication_factor = 1, config = { "flush.messages" = 1 } }]
     producers = [{ name = "shop", topic = "orders", rate = 20 }]
-    consumers = [{ name = "audit", topic = "orders", start = "6s" }]
+    consumers = [{ name = "audit", topic = "orders", start = "6s", config = { "auto.offset.reset" = "earliest" } }]
     faults = [{ at = "4s", bit_rot = "leader of orders/0" }]"#;
 
 const OUTAGE: &str = r#"duration = "35s"
@@ -48,7 +48,7 @@ pub(crate) const DELETED_INPUT: &str = r#"duration = "12s"
     cluster.config = { "offsets.topic.num.partitions" = 1, "transaction.state.log.num.partitions" = 1 }
     topics = [{ name = "orders" }, { name = "out" }]
     producers = [{ name = "shop", topic = "orders", rate = 5 }]
-    workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "out", commit = "transaction", transactions = { duration = "5s" }, consumer = { "session.timeout.ms" = 6000 } }]
+    workers = [{ name = "billing", topics = ["orders"], program = "transform", output_topic = "out", commit = "transaction", transactions = { duration = "5s" }, consumer = { "auto.offset.reset" = "earliest", "session.timeout.ms" = 6000 } }]
     faults = [{ at = "7s", for = "2s", kill = "client billing/1" }, { at = "8s", delete_records = { topic = "orders" } }]"#;
 
 fn trial(scenario: &str) -> History {
@@ -92,7 +92,9 @@ pub(super) fn pairs() -> Vec<Pair> {
         "'blocking-retry', poison = 1.0, attempts = 1, dead_letter_topic",
     );
     let at_latest = |scenario: &str| {
-        let scenario = scenario.replace("6000", "6000, 'auto.offset.reset' = 'latest'");
+        let scenario = scenario
+            .replace(r#""earliest""#, "'latest'")
+            .replace("name = \"billing\",", "name = 'billing', start = '1ms',");
         trial(&scenario.replace(", { at = \"8s\", delete_records = { topic = \"orders\" } }", ""))
     };
     vec![
