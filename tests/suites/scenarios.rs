@@ -57,6 +57,7 @@ fn run(folder: &str) -> Result<BTreeSet<String>, Failed> {
     let output = Command::new(binary)
         .args(["run", folder, "--json", "--reached", "--no-keep", "--no-plots", "--out"])
         .arg(&out)
+        .args(["-E", "!programs/"].iter().filter(|_| folder == "scenarios"))
         .current_dir(&root)
         .env(AS_COMMAND, "1")
         .env_remove("TRIAL_SEED")

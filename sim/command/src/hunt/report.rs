@@ -41,8 +41,9 @@ pub fn checked(whole: &RunSummary, voice: &mut Voice) {
 pub fn warnings(whole: &RunSummary, voice: &mut Voice) {
     for ScenarioSummary { row, .. } in &whole.scenarios {
         let pipelines = row.coverage.pipelines.keys().filter(|_| !row.has_passed());
+        let label = if row.has_passed() { "note" } else { "warning" };
         for warning in row.important_notes.iter().chain(pipelines) {
-            voice.say(terminal(&format!("warning: {}: {warning}", row.scenario)));
+            voice.say(terminal(&format!("{label}: {}: {warning}", row.scenario)));
         }
     }
 }

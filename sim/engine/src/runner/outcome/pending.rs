@@ -321,7 +321,8 @@ impl Pending<'_> {
                 }
                 _ => false,
             };
-            is_within_reach && is_of_reading(measure, name, group)
+            let has_ended = measure.until.is_some_and(|until| until < self.scenario.duration);
+            is_within_reach && !has_ended && is_of_reading(measure, name, group)
         })
     }
 
