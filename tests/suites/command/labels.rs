@@ -41,11 +41,7 @@ fn labels_name_idle_retention_and_the_backlog_of_a_late_group(place: &Place) {
         cluster = { config = { 'log.retention.check.interval.ms' = 5000 } }
         topics = [{ name = 'events', partitions = 1, config = { 'retention.ms' = 20000 } }]
         producers = [{ name = 'app', topic = 'events', rate = 5 }]
-<<<<<<< HEAD
         workers = [{ name = 'replay', topics = ['events'], start = '60s', consumer = { 'auto.offset.reset' = 'earliest' } }]";
-=======
-        workers = [{ name = 'replay', topics = ['events'], start = '60s', consumer.auto.offset.reset = 'earliest' }]";
->>>>>>> e9f16d74 (check: let an established group ask for the log start only without an offset)
     let run = |scenario: &str| {
         place.write("s.toml", scenario);
         let said = place.real("run s.toml --seed 0 --json --no-keep").ended(0);
@@ -75,11 +71,7 @@ fn labels_blame_a_fault_for_a_late_backlog_only_if_it_added_to_it(place: &Place)
             "duration = '120s'
             topics = [{{ name = 'events', partitions = 1 }}]
             producers = [{{ name = 'app', topic = 'events', rate = 10 }}]
-<<<<<<< HEAD
             consumers = [{{ name = 'replay', topic = 'events', start = '90s', config = {{ 'auto.offset.reset' = 'earliest' }} }}]
-=======
-            consumers = [{{ name = 'replay', topic = 'events', start = '90s', config.auto.offset.reset = 'earliest' }}]
->>>>>>> e9f16d74 (check: let an established group ask for the log start only without an offset)
             faults = [{{ at = '20s', for = '{length}', {target} }}]"
         );
         place.write("s.toml", &scenario);
