@@ -297,7 +297,6 @@ impl Text {
         }
         let kept = file.as_deref().map_or(&[][..], |file| &file.kept);
         self.settings("workers.consumer", library, kept);
-        // Only Java's workers have another default than their client.
         if library.unwrap_or_default() == Library::Java && kept.iter().all(|kept| kept.key != "auto.offset.reset") {
             self.line("\"auto.offset.reset\" = \"latest\" # the client's default");
         }

@@ -18,6 +18,7 @@ const GROUP_LOST: &str = r#"duration = "18s"
         { name = "crew", topics = ["jobs"], share = {}, start = "2s", stop = "8s" },
         { name = "relief", group = "crew", topics = ["jobs"], share = {}, start = "15s" },
     ]
+    groups = [{ name = "crew", config = { "share.auto.offset.reset" = "earliest" } }]
     faults = [{ at = "10s", for = "1s", wipe = "leader of __consumer_offsets/0" }]
     [cluster]
     version = "4.4"

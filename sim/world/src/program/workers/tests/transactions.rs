@@ -85,7 +85,8 @@ fn aborted_transactions_leave_one_dead_letter_for_each_record() {
     let blocking = "program = \"blocking-retry\"\nattempts = 1\ndead_letter_topic = \"dead\"\n";
     for program in [RETRY, blocking] {
         let history = history(&format!(
-            "{program}poison = 1\ncommit = \"transaction\"\ntransactions = {{ abort_rate = 0.2 }}\n{READER}"
+            "{program}poison = 1\ncommit = \"transaction\"\ntransactions = {{ abort_rate = 0.2 }}\n\
+             consumer = {{ 'isolation.level' = 'read_committed' }}\n{READER}"
         ));
         assert!(ended(&history, Decision::Abort) > 10, "{program}");
         assert_eq!(
