@@ -35,7 +35,7 @@ fn unpack(place: &Place, fixture: &str) {
 
 fn an_earlier_recording_shows_its_stored_verdict_and_report(place: &Place) {
     unpack(place, "recording-0.6.0");
-    place.real("report old").ended(0);
+    place.real("report old").ended(1);
     assert!(place.text("old/report.html").contains("exited with code 3"));
     let said = place.real("replay old --json");
     said.prints("stored verdict of Trial 0.6.0")

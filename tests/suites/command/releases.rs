@@ -418,7 +418,8 @@ fn assert_opens_whole(place: &Place, folder: &str, parts: &[&str]) {
     let path = format!("{folder}/record.json");
     let record = reports::record::load(&place.0.join(&path)).unwrap();
     assert_keeps_values(&stored(place, &path), &parse(&reports::record::to_json(&record)));
-    place.real(&format!("report {folder}")).ended(0);
+    let exit = i32::from(!record.verdict.is_as_expected());
+    place.real(&format!("report {folder}")).ended(exit);
     let report = Report::read(&place.0.join(folder));
     for part in parts {
         assert_keeps_values(&stored(place, &format!("{folder}/{part}.json")), &report.0[part]);

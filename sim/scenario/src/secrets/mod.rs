@@ -235,8 +235,9 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_text_can_be_masked(text in r#"(password|--token|x://|[ =:@'"\\#,.{}é\n]|abcd1234){0,16}"#) {
-            proptest::prop_assert!(!shown(&format!("password = 'Zq7'\n{text}")).contains("Zq7"));
-            proptest::prop_assert!(!masked_assignment(&format!("password=Zq7{text}")).contains("Zq7"));
+            let file = shown(&format!("password = 'Zq7'\n{text}"));
+            let assignment = masked_assignment(&format!("password=Zq7{text}"));
+            proptest::prop_assert!(!file.contains("Zq7") && !assignment.contains("Zq7"));
         }
     }
 }
