@@ -187,7 +187,7 @@ mod tests {
             r#""ssl.key.password" = "§""#,
             r#"config = { acks = 1, ssl.keystore.key = '§', "basic.auth.user.info" = "§" }"#,
             r#""sasl.jaas.config" = "PlainLoginModule required username=\"me\" password=\"§\";""#,
-            r#""sasl.jaas.config" = "PlainLoginModule required username="me" password="§";""#,
+            r#""sasl.jaas.config" = "PlainLoginModule required username="me" password="§" ;""#,
             "sasl_plain_password = \"\"\"§\"\"\"\nrate = 5",
             "\"sasl.password\" = \"§\nrate = 5",
             "sasl.password = § # no quotes",
@@ -197,7 +197,7 @@ mod tests {
             "command = [\"app\", \"--token\",\n  \"§\"]",
             r#"env = { DB = "postgres://me:§@db/shop", API_KEY = "§" }"#,
         ] {
-            assert_eq!(shown(&text.replace('§', "pw1")), text.replace('§', "*"));
+            assert_eq!(shown(&text.replace('§', "Zq7")), text.replace('§', "*"));
         }
         assert_eq!(shown("password = a#b,c=\nrate = 5"), "password = *\nrate = 5");
         assert_eq!(
@@ -228,7 +228,7 @@ mod tests {
             "workers.secrets.commit=after",
             "topics.tokens.config.retention.ms=60000",
         ] {
-            assert_eq!(masked_assignment(&text.replace('§', "pw1")), text.replace('§', MASK));
+            assert_eq!(masked_assignment(&text.replace('§', "Zq7")), text.replace('§', MASK));
         }
     }
 
