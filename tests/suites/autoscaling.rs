@@ -53,7 +53,7 @@ fn a_group_scales_to_zero_and_returns_after_its_start_up_delay() {
             "",
             &format!("startupDelay = '{seconds}s'\nlagThreshold = 1000"),
         );
-        outcome.assert_pass();
+        outcome.assert_as_expected();
         let values = values(&outcome);
         assert_eq!(values[..3], [0.0, 1.0, 0.0]);
         values[3]
@@ -92,7 +92,7 @@ fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
             seed,
             Wanted::default(),
         );
-        outcome.assert_pass();
+        outcome.assert_as_expected();
         outcome.findings.allowed(Check::L8)
     };
     let later = "{ name = 'late', topic = 'jobs', rate = 2, start = '80s', stop = '90s' }, ";
@@ -106,7 +106,7 @@ fn a_commit_beyond_the_end_of_the_log_hides_no_waiting_records() {
 #[test]
 fn only_a_lag_within_the_activation_threshold_may_stay() {
     let outcome = trial("", "", "activationLagThreshold = 1000");
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     assert!(outcome.findings.allowed(Check::L8) > 0);
     // About 60 records wait, but KEDA does not see them.
     let outcome = trial("", "", "activationLagThreshold = 30\nscaleToZeroOnInvalidOffset = true");
@@ -122,7 +122,7 @@ fn a_worker_is_killed_after_its_grace_period() {
              scaleDown = {{ stabilizationWindowSeconds = 80 }}\nlagThreshold = 1000"
         );
         let outcome = trial("", "count = 4\nprocessing = '4s'", &autoscale);
-        outcome.assert_pass();
+        outcome.assert_as_expected();
         outcome.details.account.groups["judge"].repeated.records
     };
     assert!(repeated(1) > 0);
@@ -263,7 +263,7 @@ fn a_removed_worker_may_finish_its_poll_before_it_rejoins() {
         1,
         Wanted::default(),
     );
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     assert!(
         outcome.sim_seconds > 540.0,
         "it settled after {} s",

@@ -33,6 +33,8 @@ fn producers_follow_their_schedule() {
     let schedule = "rate = 0\nschedule = [{ at = '4s', rate = 600, over = '8s' }, { at = '12s', rate = 200 }, \
                     { at = '16s', rate = 1500, for = '1s' }]";
     Trial::from_toml(&scenario(&measures.concat(), schedule))
+        // The first measure is about a time without load.
+        .no_strict()
         .sweep(0..3)
         .assert_pass();
 }

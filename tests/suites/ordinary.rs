@@ -48,7 +48,7 @@ fn assert_no_violation_with_libraries(seed: u64) {
 fn assert_file_passes(text: String, seed: u64) {
     let scenario = load_without_hazards(text);
     let outcome = run(&scenario, seed, Wanted::default());
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     crate::counts::assert_add_up(&scenario, &outcome);
 }
 
@@ -112,7 +112,7 @@ fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
         1119,
         Wanted::default(),
     );
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     assert!(outcome.findings.allowed(sim::verdict::Check::TerminalOutcome) > 0);
 }
 
@@ -126,7 +126,7 @@ fn more_files_with_autoscalers_that_had_false_alarms() {
             seed,
             Wanted::default(),
         )
-        .assert_pass();
+        .assert_as_expected();
     }
 }
 

@@ -580,7 +580,12 @@ fn a_sweep_of_trials_that_test_nothing_says_so() {
     let with_kill = format!("{STAGE}faults = [{{ at = \"5s\", for = \"1s\", kill = \"client shop/1\" }}]\n");
     let on = |stage: &str| Trial::from_toml(stage).keep(Keep::Nothing);
     let idle = on(&with_kill).program("shop", |_| async {}).sweep(0..2);
-    idle.assert_pass();
+    assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| idle.assert_pass())).is_err());
+    on(&with_kill)
+        .no_strict()
+        .program("shop", |_| async {})
+        .sweep(0..2)
+        .assert_pass();
     let said = idle.to_string();
     for expected in [
         "not checked: fault 1 (kill): it never took effect",

@@ -135,7 +135,7 @@ fn a_limit_is_met_only_if_it_could_have_been_missed() {
         ("torn-txn", shop("", "", ""), Status::NotChecked),
     ] {
         let outcome = run(&format!("forbid = ['{name}']"), &text, 0);
-        outcome.assert_pass();
+        outcome.assert_as_expected();
         assert_eq!(status(&outcome, Kind::Forbid, name), expected, "{name} in {text}");
     }
 }

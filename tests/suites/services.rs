@@ -501,7 +501,7 @@ fn a_group_gets_time_to_find_a_new_partition() {
     ends(
         &grown("settle = '40s'", &[]),
         Word::Pass,
-        "which the service has not looked for yet",
+        "the service has not looked for the new partition",
     );
     ends(
         &grown("settle = '40s'", &[Pauses(15)]),

@@ -57,7 +57,7 @@ fn sleeps_take_their_time_by_both_clocks() {
                 .push((millis, since(&env, begin), instant.elapsed()));
         }
     });
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     assert_eq!(took.len(), 4);
     for (millis, world, std) in took {
         assert_near(world, Duration::from_millis(millis));
@@ -77,7 +77,7 @@ fn a_timeout_ends_what_takes_longer_and_nothing_else() {
                 .push((by_tokio, by_world, since(&env, begin)));
         }
     });
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     let [late, timely] = ended[..] else { panic!("{ended:?}") };
     assert_eq!((late.0, late.1), (false, false));
     assert_near(late.2, SECOND * 4);
@@ -97,7 +97,7 @@ fn an_interval_ticks_without_drift_while_the_world_is_busy() {
             log.lock().expect("no panic").push(since(&env, begin));
         }
     });
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     assert_eq!(ticks.len(), 100);
     for (number, tick) in (1..).zip(ticks) {
         assert_near(tick, Duration::from_millis(100) * number);
@@ -168,7 +168,7 @@ fn channels_locks_and_select_work() {
         let all = (sum, is_done.await.expect("sent"), numbers, *watched.borrow());
         log.lock().expect("no panic").push(all);
     });
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     assert_eq!(noted, [(10, "done", vec![0, 1, 2], 7)]);
 }
 
@@ -193,7 +193,7 @@ fn what_is_spawned_dies_with_its_node() {
             sleep(SECOND * 3_600).await;
         }
     });
-    outcome.assert_pass();
+    outcome.assert_as_expected();
     let [(_, 0), (again, beats_before)] = seen[..] else {
         panic!("{seen:?}")
     };

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use reports::escape::terminal;
-use reports::numbers::{counted, thousands};
+use reports::numbers::counted;
 use reports::whole::{Format, Output};
 use sim_engine::runner::records::RecordTable;
 use sim_engine::sweep::keep::KeepError;
@@ -17,11 +17,6 @@ use super::voice::Voice;
 /// The table of a trial takes some hundred bytes for each record until it is written.
 const MOST_RECORDS: u64 = 1_000_000;
 
-/// The scenario offers this many records, which is too many.
-#[derive(Debug, thiserror::Error)]
-#[error("the trial has about {} records, and `--records` exports at most {}", thousands(*.0), thousands(MOST_RECORDS))]
-pub struct ExportError(u64);
-
 /// Refuses before the trial runs what would fail after it.
 pub fn check(scenario: &Scenario, file: &Path) -> Result<(), PlanError> {
     let offered = scenario.producers.iter().map(|producers| {
@@ -30,7 +25,10 @@ pub fn check(scenario: &Scenario, file: &Path) -> Result<(), PlanError> {
     });
     let records = offered.sum::<f64>() as u64;
     if records > MOST_RECORDS {
-        return Err(ExportError(records).into());
+        return Err(PlanError::Export {
+            records,
+            most: MOST_RECORDS,
+        });
     }
     Ok(check_export(file, Format::Records)?)
 }

@@ -57,7 +57,7 @@ pub fn lint(paths: &[PathBuf], json: bool) -> Exit {
                 };
                 let doubts = [warnings(&loaded.scenario, &loaded.marks), of(&[Level::Refused])].concat();
                 doubtful += u64::from(!doubts.is_empty());
-                let notes = of(&[Level::Important, Level::Ignored]);
+                let notes = of(&[Level::Important, Level::NotModelled, Level::Ignored]);
                 for (problems, severity) in [(doubts, Severity::Warning), (notes, Severity::Note)] {
                     if !problems.is_empty() {
                         voice.report(render_problems(&loaded.sources, &problems, severity, voice.terminal));

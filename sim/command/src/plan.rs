@@ -5,6 +5,7 @@ use core::time::Duration;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use reports::numbers::thousands;
 use reports::plot::PlotError;
 use reports::requirements::{Kind, Requirement, Requirements};
 use sim_engine::load::files::{self, Loaded};
@@ -163,8 +164,8 @@ pub enum PlanError {
         hint: String,
     },
     /// `--records` cannot export this trial.
-    #[error("{0}")]
-    Export(#[from] crate::export::ExportError),
+    #[error("the trial has about {} records, and `--records` exports at most {}", thousands(*.records), thousands(*.most))]
+    Export { records: u64, most: u64 },
     /// The place of the results takes no files.
     #[error("failed to {0}")]
     Place(#[from] KeepError),
@@ -201,7 +202,7 @@ impl PlanError {
             | PlanError::RecordedInRealTime
             | PlanError::Host(_)
             | PlanError::Recording(_)
-            | PlanError::Export(_) => Exit::Usage,
+            | PlanError::Export { .. } => Exit::Usage,
             PlanError::Place(KeepError::Io { cause, .. } | KeepError::Plots(PlotError::Io { source: cause, .. })) => {
                 Exit::of_write(cause)
             }
@@ -222,7 +223,7 @@ impl PlanError {
             PlanError::Scenario(error) => return error.render(fancy),
             PlanError::Override(error) => error.hint(),
             PlanError::Grid(error) => error.hint().to_owned(),
-            PlanError::Export(_) => "shorten the trial, as with `--set duration=5m`, or lower its rates".to_owned(),
+            PlanError::Export { .. } => "shorten the trial, as with `--set duration=5m`, or lower its rates".to_owned(),
             PlanError::Empty(_) => "add `[[topics]]` and clients, or start from `trial init`".to_owned(),
             PlanError::SeedVariable(..) => "unset it, or give `--seed`, which goes before it".to_owned(),
             PlanError::NoSeed => "give `--seed N`, or set TRIAL_SEED".to_owned(),

@@ -297,8 +297,9 @@ fn an_encoding_that_hides_settings_from_kafka_is_warned_about() {
     assert!(warnings("\u{feff}linger.ms=9".into()).starts_with("f:1: Kafka ignores this setting"));
     for text in ["\u{feff}# note\nlinger.ms=9", "linger.ms=9"] {
         assert_eq!(warnings(text.into()), "");
-        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
-            assert!(warnings(text.encode_utf16().flat_map(unit).collect()).starts_with("f: the file is in UTF-16"));
-        }
+    }
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        let bytes = "\u{feff}linger.ms=9".encode_utf16().flat_map(unit).collect();
+        assert!(warnings(bytes).starts_with("f: the file is in UTF-16"));
     }
 }

@@ -48,7 +48,7 @@ fn edit_summary(place: &Place, folder: &str, edit: impl FnOnce(&mut Value)) {
     let path = format!("{folder}/summary.json");
     let mut summary = serde_json::from_str(&place.text(&path)).unwrap();
     edit(&mut summary);
-    place.write(&path, &summary.to_string());
+    place.forge(&path, &summary.to_string());
 }
 
 /// The figures of each seed of the first scenario.

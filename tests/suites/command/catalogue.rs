@@ -36,7 +36,7 @@ fn shipped_scenarios_need_no_files(place: &Place) {
     let run = real("run --shipped durability/two-elections --seed 0 --quirk truncate-to-high-watermark").ended(1);
     let line = run.last_line().strip_prefix("trial ").expect("a command");
     assert_eq!(
-        line,
+        line.split_once(" --digest ").expect("a digest").0,
         "replay shipped:durability/two-elections --seed 0 --quirk truncate-to-high-watermark"
     );
     real(line).ended(1);

@@ -105,7 +105,7 @@ fn a_merge_names_missing_shards(place: &Place) {
     shard(3).ended(0);
     fs::create_dir(place.0.join("s2")).expect("is made");
     let missing = "shards 2,4-6 of 6 are missing";
-    let said = place.trial("merge s1 s3").ended(0);
+    let said = place.trial("merge s1 s3").ended(2);
     assert!(said.out.contains(missing), "{}", said.out);
     let said = place.trial("merge s1 s2 s3").ended(64);
     assert!(said.err.contains("`--shards N` skips"), "{}", said.err);
@@ -339,7 +339,9 @@ fn the_workflow_does_what_it_says(place: &Place) {
                 .replace("\"$GITHUB_STEP_SUMMARY\"", "page.md");
             let mut command: Command = place.command(&arguments);
             // Only the first of the eight shards has run, which must fail the summary.
-            Said::by(&mut command).ended(if arguments.starts_with("merge") { 2 } else { 0 });
+            // The scenario forbids nothing, so it can catch no weakening.
+            let is_inconclusive = arguments.starts_with("merge") || arguments.starts_with("mutate");
+            Said::by(&mut command).ended(if is_inconclusive { 2 } else { 0 });
             ran.push(arguments);
         }
     }

@@ -119,7 +119,7 @@ fn a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise(place: &Place) {
         let row = &mut summary["scenarios"][0]["row"];
         row["record_counts"]["topics"]["orders"]["lost"] = 1.into();
         row["figures"][0]["anomalies"]["lost"]["orders"] = 1.into();
-        place.write("new/summary.json", &summary.to_string());
+        place.forge("new/summary.json", &summary.to_string());
         place
             .real("report new --baseline main")
             .ended(exit)
@@ -151,7 +151,7 @@ fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place)
         markdown.contains("| 150ms | nothing lost; billing cannot keep up |"),
         "{markdown}"
     );
-    place.write("a.toml", &format!("forbid = ['lost-write']\n{WORKER}"));
+    place.write("a.toml", &format!("forbid = ['duplicate']\n{WORKER}"));
     place.real(grid).ended(0).prints("2 of 2 settings kept all bounds");
 }
 

@@ -51,7 +51,7 @@ const ISOLATED_LEADER: &str = r#"faults = [{ at = "20s", for = "25s", partition 
 
 fn run(place: &Place, scenario: &str, flags: &str, exit: i32) -> Value {
     place.write("shop.toml", scenario);
-    let command = format!("run shop.toml --seed 0 --json --no-keep --strict {flags}");
+    let command = format!("run shop.toml --seed 0 --json --no-keep {flags}");
     place.real(command.trim_end()).ended(exit).json().remove(0)
 }
 
@@ -393,9 +393,10 @@ fn the_wire_shows_records_that_a_group_gave_up(place: &Place) {
 }
 
 fn the_wire_shows_the_lag_of_a_consumer_that_starts_again(place: &Place) {
-    let scenario = SHOP
-        .replace("workers", "consumers")
-        .replace(r#"topics = ["orders"]"#, "topic = 'orders'");
+    let scenario = SHOP.replace("workers", "consumers").replace(
+        r#"topics = ["orders"]"#,
+        "topic = 'orders', config = { 'auto.offset.reset' = 'earliest' }",
+    );
     let scenario = scenario + "evidence = 'wire'\nmeasures = [{ that = 'time_lag(billing)', below = '20s' }]\n";
     for (fault, exit) in [("pause", 0), ("kill", 1)] {
         let faults = format!("faults = [{{ at = '30s', for = '5s', {fault} = 'client billing/1' }}]");
@@ -546,7 +547,7 @@ fn an_outage_long_after_a_fault_meets_no_bound(place: &Place) {
         faults = [{ at = "20s", for = "5s", delete_topic = "orders" }]
         measures = [{ that = "recovery(billing)", below = "20s" }]"#;
     place.write("shop.toml", scenario);
-    let command = "run shop.toml --seeds 0..6 --no-keep --strict";
+    let command = "run shop.toml --seeds 0..6 --no-keep";
     place
         .real(command)
         .ended(1)

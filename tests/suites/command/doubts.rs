@@ -221,12 +221,13 @@ fn a_difference_from_kafka_leaves_a_limit_not_checked(place: &Place) {
         { at = '18s', for = '2s', stop = 'client ledger/1' }]";
     place.write(
         "a.toml",
-        &format!("at_most = {{ repeated = 1000 }}\n{faults}\n{PAYMENTS}"),
+        &format!("at_most = {{ repeated = 20 }}\n{faults}\n{PAYMENTS}"),
     );
     run(place, "").ended(0);
     run(place, "workers.ledger.commit=auto")
         .ended(2)
         .prints("`commit-during-validation`");
+    run(place, "workers.ledger.commit=auto at_most.repeated=1000").ended(0);
 
     place.write("a.toml", &format!("forbid = ['duplicated']\n{faults}\n{PAYMENTS}"));
     let deleting =

@@ -66,10 +66,10 @@ fn a_disk_that_fills_fails_a_drill_and_less_retention_cures_it(place: &Place) {
     said.prints("h of records instead of 7 d");
     assert_eq!(harms(place, "logs"), ["outage"]);
     assert!(harms(place, "small").is_empty());
-    place.real("drill out/cured.toml --only disk-fills --strict").ended(0);
+    place.real("drill out/cured.toml --only disk-fills").ended(0);
 
     // Seven days of records, and a segment for each partition, are 33.5 GB.
-    let sized = |size: &str| drill(place, &DISKS.replace("1GiB", size), "--only disk-fills --strict");
+    let sized = |size: &str| drill(place, &DISKS.replace("1GiB", size), "--only disk-fills");
     sized("30GB").ended(1);
     sized("36GB").ended(0).prints("retention allows 33.5 GB");
     sized("45GB").ended(0).prints("passed: no loss");
@@ -111,7 +111,7 @@ fn a_disk_is_not_checked_without_rates_or_a_limit(place: &Place) {
     let unknown = DISKS.replace("rate = 50", "rate = 50, assumed_rate = true");
     let with = |config: &str| {
         let text = unknown.replace("partitions = 3", &format!("partitions = 3, config = {{ {config} }}"));
-        drill(place, &text, "--only disk-fills --strict")
+        drill(place, &text, "--only disk-fills")
     };
     with("").ended(2).prints("not checked");
     with("'retention.bytes' = 100000000, 'segment.bytes' = 50000000").ended(0);
@@ -209,7 +209,7 @@ fn a_restart_exposes_a_few_retries(place: &Place) {
 
 fn a_quorum_must_spare_a_controller_and_its_disk(place: &Place) {
     let with = |count: u32| {
-        let only = "--only controller-crash,controller-disk-loss --strict";
+        let only = "--only controller-crash,controller-disk-loss";
         drill(
             place,
             SOUND,
@@ -287,7 +287,7 @@ fn nothing_starts_on_a_coordinator_whose_appends_stall(place: &Place) {
         ]
         workers = [
           { name = 'early', topics = ['orders'], stop = '10s' },
-          { name = 'late', topics = ['orders'], start = '21s', commit = 'auto' },
+          { name = 'late', topics = ['orders'], start = '21s', commit = 'auto', consumer = { 'auto.offset.reset' = 'earliest' } },
         ]
         faults = [{ at = '20s', for = '12s', stall_appends = 'broker 1' }]
         measures = [

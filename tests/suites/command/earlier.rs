@@ -94,7 +94,7 @@ fn an_earlier_finding_that_no_longer_fails_is_kept(place: &Place) {
     let stored = Corpus::load(&place.0.join("old")).unwrap().scenarios["small"]
         .findings
         .clone();
-    for command in [RESUME, RESUME, "merge old --out whole"] {
+    for command in [RESUME, RESUME, "merge old --out whole --verbose"] {
         let said = place.real(command).ended(0);
         let (_, rest) = said
             .out

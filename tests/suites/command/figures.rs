@@ -47,9 +47,13 @@ const PAUSE: &str = r#"faults = [{ at = "15s", for = "6s", pause = "client billi
 
 /// The JSON line of one trial.
 fn run(place: &Place, scenario: &str, exit: i32) -> Value {
+    run_with(place, scenario, "", exit)
+}
+
+fn run_with(place: &Place, scenario: &str, flags: &str, exit: i32) -> Value {
     place.write("shop.toml", scenario);
     place
-        .real("run shop.toml --seed 0 --json --no-keep")
+        .real(format!("run shop.toml --seed 0 --json --no-keep {flags}").trim_end())
         .ended(exit)
         .json()
         .remove(0)
@@ -262,7 +266,8 @@ fn figures_of_producers_leave_out_probes(place: &Place) {
           { that = "produce_errors()", below = 1, from = "5s" },
           { that = "produce_retries()", below = 1, from = "5s" },
         ]"#;
-    run(place, scenario, 0);
+    // The fault comes after the load on purpose, so that only probes meet it.
+    run_with(place, scenario, "--no-strict", 0);
     run(place, &scenario.replace("4s", "11s"), 1);
 }
 
@@ -460,5 +465,5 @@ fn figures_of_lag_omit_the_commits_that_kafka_3_9_ignores(place: &Place) {
         ]
         measures = [{ that = "lag(billing)", from = "40s", until = "50s", below = 1 }]"#;
     assert_eq!(run(place, scenario, 1)["verdict"], "missed");
-    run(place, &scenario.replace("3.9", "4.1"), 0);
+    run_with(place, &scenario.replace("3.9", "4.1"), "--no-strict", 0);
 }

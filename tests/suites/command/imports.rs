@@ -72,7 +72,7 @@ fn init_and_run_say_that_a_cluster_is_degraded(place: &Place) {
         let said = place.trial(&format!("init {name}.toml --from topics.txt")).ended(0);
         assert_eq!(said.err.contains("below min.insync.replicas: orders/0"), is_degraded);
         let said = place
-            .real(&format!("run {name}.toml --seed 0 --set producers.0.rate=1"))
+            .real(&format!("run {name}.toml --seed 0 --set producers.0.rate=1 --verbose"))
             .ended(0);
         assert_eq!([said.out, said.err].concat().contains("was degraded"), is_degraded);
     }

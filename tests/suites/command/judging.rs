@@ -18,7 +18,13 @@ const PLANTED: &str = "scenarios/a.toml --seed 0 --quirk ack-before-isr";
 fn an_allowed_check_is_reported_and_fails_no_verb(place: &Place) {
     // A drawn value, so that each seed reads the file again.
     place.scenario("a", "", "duration = ['4s', '5s']");
-    for verb in ["run --verify-every 1", "replay", "shrink", "why", "hunt --trials 1"] {
+    for verb in [
+        "run --verify-every 1",
+        "replay",
+        "shrink",
+        "why",
+        "hunt --trials 1 --no-strict",
+    ] {
         let said = place
             .real(&format!("{verb} {PLANTED} --allow premature-ack --json"))
             .ended(0);
@@ -66,7 +72,9 @@ fn a_forbid_that_cannot_be_checked_says_so(place: &Place) {
         ),
     ] {
         place.scenario("a", "", &format!("duration = '4s'\n{keys}"));
-        let said = place.real("run scenarios --seeds 0..1 --quiet").ended(0);
+        let said = place
+            .real("run scenarios --seeds 0..1 --quiet")
+            .ended(if why.is_some() { 2 } else { 0 });
         match why {
             Some(why) => _ = said.prints(&format!(": {why}")).prints("not checked: a: "),
             None => assert!(!said.out.contains("not checked"), "{}", said.out),
@@ -80,7 +88,7 @@ fn a_fault_that_matched_no_message_is_named_whichever_broker_led(place: &Place) 
     place.scenario("a", "", &format!("duration = '4s'\n{faults}"));
     place
         .real("run scenarios --seeds 0..6")
-        .ended(0)
+        .ended(2)
         .prints("not checked: a: fault 2 (drop): it never took effect")
         .prints("faults: 6 of 12 took effect");
 }

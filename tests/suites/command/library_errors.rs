@@ -14,7 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent,
     kafka_go_waits_for_its_first_bootstrap_broker,
     kafka_go_keeps_committing_when_its_topic_is_recreated_with_fewer_partitions,
-    a_limit_on_transactions_is_not_checked_after_a_fault,
+    a_limit_on_transactions_is_not_checked_after_an_error,
     a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more,
     a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error,
     the_hint_for_an_inverted_option_keeps_its_meaning,
@@ -70,7 +70,7 @@ fn a_batch_that_is_too_large_fails_its_sends(place: &Place) {
 
 fn kafka_python_halves_a_batch_that_is_too_large(place: &Place) {
     let scenario = format!("forbid = [\"failed\"]{BIG_BATCHES}");
-    run(place, &scenario, "kafka-python", "--seed 0 --strict").ended(0);
+    run(place, &scenario, "kafka-python", "--seed 0").ended(0);
 }
 
 const GROUP: &str = r#"
@@ -98,7 +98,7 @@ fn a_coordinators_crash_repeats_records_in_some_libraries(place: &Place) {
             .prints("forbid: repeated");
     }
     for library in ["java", "librdkafka", "franz-go", "aiokafka"] {
-        run(place, GROUP, library, "--seeds 0..3 --strict").ended(0);
+        run(place, GROUP, library, "--seeds 0..3").ended(0);
     }
 }
 
@@ -116,7 +116,7 @@ config = { "trial.client" = "LIBRARY", "delivery.timeout.ms" = 2000 }
 "#;
 
 fn idempotent_franz_go_does_not_expire_a_batch_that_it_has_sent(place: &Place) {
-    run(place, FROZEN_LEADER, "franz-go", "--seed 0 --strict").ended(0);
+    run(place, FROZEN_LEADER, "franz-go", "--seed 0").ended(0);
     let said = run(place, FROZEN_LEADER, "librdkafka", "--seed 0").ended(1);
     said.prints("forbid: failed");
     // A batch that cannot be sent does expire.
@@ -160,7 +160,8 @@ topic = "orders"
 rate = 10
 config = { "delivery.timeout.ms" = 5000, "request.timeout.ms" = 2000 }
 "#;
-    run(place, scenario, "kafka-go", "--seeds 0..3").ended(0);
+    // The count is 0 in the model, which is no promise about the real library.
+    run(place, scenario, "kafka-go", "--seeds 0..3 --no-strict").ended(0);
     // A worker that really cannot keep up still fails.
     let slow = "--seeds 0..3 --set workers.billing.processing=4s --set settle=30s";
     run(place, scenario, "kafka-go", slow)
@@ -168,18 +169,19 @@ config = { "delivery.timeout.ms" = 5000, "request.timeout.ms" = 2000 }
         .prints("forbid: remaining");
 }
 
-fn a_limit_on_transactions_is_not_checked_after_a_fault(place: &Place) {
+fn a_limit_on_transactions_is_not_checked_after_an_error(place: &Place) {
     let calm = r#"
 duration = "20s"
-forbid = ["failed", "lost"]
+forbid = ["lost"]
+at_most = { failed = 1000 }
 topics = [{ name = "orders" }]
-producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client" = "LIBRARY", "transactional.id" = "a" } }]
+producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client" = "LIBRARY", "transactional.id" = "a", "transaction.timeout.ms" = 3000 } }]
 "#;
-    let faulty = format!(r#"{calm}faults = [{{ at = "10s", for = "2s", pause = "leader of orders/0" }}]"#);
-    run(place, calm, "librdkafka", "--seed 0 --strict").ended(0);
-    run(place, &faulty, "java", "--seed 0 --strict").ended(0);
-    let said = run(place, &faulty, "librdkafka", "--seed 0 --strict").ended(2);
-    said.prints("forbid failed: unlike its model, librdkafka handles the errors of transactions in its own way");
+    let faulty = format!(r#"{calm}faults = [{{ at = "2s", for = "14s", kill = "leader of orders/0" }}]"#);
+    run(place, calm, "librdkafka", "--seed 0").ended(0);
+    run(place, &faulty, "java", "--seed 0").ended(0);
+    let said = run(place, &faulty, "librdkafka", "--seed 0").ended(2);
+    said.prints("at_most failed: unlike its model, librdkafka handles the errors of transactions in its own way");
     assert!(
         said.last_line().contains("1 requirement not checked"),
         "{}",
@@ -189,9 +191,9 @@ producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client"
 
 fn a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more(place: &Place) {
     let scenario = format!("at_most = {{ failed = 1000 }}\nallow = [\"failed-sends\"]{BIG_BATCHES}");
-    run(place, &scenario, "aiokafka", "--seed 0 --strict").ended(0);
+    run(place, &scenario, "aiokafka", "--seed 0").ended(0);
     let idempotent = scenario.replace(r#""acks" = "all""#, "enable_idempotence = true");
-    let said = run(place, &idempotent, "aiokafka", "--seed 0 --strict").ended(2);
+    let said = run(place, &idempotent, "aiokafka", "--seed 0").ended(2);
     said.prints("aiokafka can fail all sends after one that has failed");
 }
 
@@ -220,7 +222,7 @@ fn the_hint_for_an_inverted_option_keeps_its_meaning(place: &Place) {
 
 const LIMITED: &str = r#"
 duration = "20s"
-forbid = ["duplicated"]
+at_most = { duplicated = 1 }
 topics = [{ name = "orders" }]
 producers = [{ name = "a", topic = "orders", rate = 5, config = { "trial.client" = LIBRARY } }]
 "#;
@@ -236,14 +238,14 @@ fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(place: &Place) {
             place,
             LIMITED,
             &format!(r#""{library}", "{harmless}" = 5000"#),
-            "--seed 0 --strict",
+            "--seed 0",
         )
         .ended(0);
         let said = run(
             place,
             LIMITED,
             &format!(r#""{library}", "{option}" = {value}"#),
-            "--seed 0 --strict",
+            "--seed 0",
         );
         said.ended(2).prints(&format!("with this `{option}`"));
     }
@@ -252,15 +254,15 @@ fn a_limit_is_not_checked_beside_an_option_that_the_model_lacks(place: &Place) {
 fn a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does(place: &Place) {
     let with_fault = |fault| format!(r#"{LIMITED}faults = [{{ at = "10s", for = "2s", {fault} }}]"#);
     let deleted = with_fault(r#"delete_topic = "orders""#);
-    run(place, &deleted, r#""java""#, "--seed 0 --strict").ended(0);
+    run(place, &deleted, r#""java""#, "--seed 0").ended(0);
     run(
         place,
         &with_fault(r#"pause = "leader of orders/0""#),
         r#""franz-go""#,
-        "--seed 0 --strict",
+        "--seed 0",
     )
     .ended(0);
-    let said = run(place, &deleted, r#""franz-go""#, "--seed 0 --strict").ended(2);
+    let said = run(place, &deleted, r#""franz-go""#, "--seed 0").ended(2);
     said.prints("franz-go handles a missing topic in its own way");
 }
 
@@ -286,16 +288,11 @@ fn settings_load_as_people_write_them(place: &Place) {
 }
 
 fn a_drill_and_a_run_without_limits_name_an_option_that_the_model_lacks(place: &Place) {
-    let scenario = LIMITED.replace(r#"forbid = ["duplicated"]"#, "");
-    let said = run(
-        place,
-        &scenario,
-        r#""kafkajs", "retry.multiplier" = 1"#,
-        "--seed 0 --strict",
-    );
+    let scenario = LIMITED.replace("at_most = { duplicated = 1 }", "");
+    let said = run(place, &scenario, r#""kafkajs", "retry.multiplier" = 1"#, "--seed 0");
     said.ended(2)
         .prints("option retry.multiplier: the library's model ignores it");
-    let said = place.real("drill shop.toml --only no-failure --strict");
+    let said = place.real("drill shop.toml --only no-failure");
     said.ended(2)
         .prints("option retry.multiplier: the library's model ignores it");
 }
@@ -319,8 +316,8 @@ fn a_limit_is_not_checked_where_the_library_does_more_of_that_harm(place: &Place
             workers = [{{ name = "billing", topics = ["orders"], consumer = {{ "trial.client" = "LIBRARY" }} }}]
             faults = [{{ at = "10s", for = "2s", pause = "{target}" }}]"#
         );
-        run(place, &scenario, "franz-go", "--seed 0 --strict").ended(0);
-        run(place, &scenario, library, "--seed 0 --strict")
+        run(place, &scenario, "franz-go", "--seed 0").ended(0);
+        run(place, &scenario, library, "--seed 0")
             .ended(2)
             .prints("unlike its model");
     }

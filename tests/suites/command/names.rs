@@ -95,7 +95,7 @@ fn a_shell_reads_the_replay_command_back(place: &Place) {
         let said = Said::by(place.command("run").arg(&file)).ended(1);
         let script = format!("trial() {{ printf '%s|' \"$@\"; }}; {}", said.last_line());
         let shell = Said::by(Command::new("bash").args(["-c", &script]).current_dir(&place.0)).ended(0);
-        assert_eq!(shell.out, format!("replay|{file}|--seed|0|"));
+        assert_eq!(shell.out, format!("replay|{file}|--seed|0|--digest|0000000000005bd1|"));
     }
 }
 

@@ -131,7 +131,7 @@ topics = [{{ name = 'orders', replication_factor = 1 }}]
 faults = [{{ at = '10s', stop = 'broker 1' }}, {faults}]"
         );
         place.write("stop.toml", &scenario);
-        place.real("run stop.toml --seed 0 --no-keep").ended(0).out
+        place.real("run stop.toml --seed 0 --no-keep --no-strict").ended(0).out
     };
     let no_controller = "{ at = '8s', stop = 'controller 1' }";
     let out = run(no_controller);

@@ -33,7 +33,7 @@ struct Results {
 fn run(place: &Place, scenario: &str) -> Results {
     place.write("case.toml", scenario);
     let said = place
-        .real("run case.toml --seed 0 --json --verify-every 1 --out out")
+        .real("run case.toml --seed 0 --json --verify-every 1 --out out --no-strict")
         .ended(0);
     let record = fs::read(place.0.join("out/case/0/record.json")).expect("a record");
     Results {
@@ -194,7 +194,11 @@ fn a_consumer_that_received_nothing_is_reported(place: &Place) {
     );
     let sentence = "nothing was consumed by late, although records were sent";
     assert_eq!(*results.field("untested"), serde_json::json!([sentence]));
-    results.prints(sentence);
+    assert!(results.replay.contains(sentence), "{}", results.replay);
+    place
+        .real("run case.toml --seeds 0..2 --verbose")
+        .ended(0)
+        .prints(sentence);
 }
 
 fn notes_on_the_scenario_are_reported(place: &Place) {
@@ -293,7 +297,7 @@ fn a_merge_keeps_warnings_and_nondeterminism(place: &Place) {
     place
         .trial("run scenarios --seeds 2..4 --out two --verify-every 2")
         .ended(3);
-    let said = place.trial("merge one two").ended(3);
+    let said = place.trial("merge one two --verbose").ended(3);
     assert!(said.err.contains("a, seed 2 is not deterministic"), "{}", said.err);
     assert!(said.out.contains("warning: a: no send was promised"), "{}", said.out);
 }

@@ -46,6 +46,11 @@ impl Place {
         fs::write(path, text).expect("a file");
     }
 
+    /// Replaces a file of Trial's as if another run had written it.
+    pub fn forge(&self, path: &str, text: &str) {
+        reports::whole::write(&self.0.join(path), text.as_bytes()).expect("Trial wrote the file");
+    }
+
     #[track_caller]
     pub fn text(&self, path: &str) -> String {
         fs::read_to_string(self.0.join(path)).expect("a file")

@@ -76,7 +76,7 @@ fn released_flags_and_exit_codes(place: &Place) {
         (run, "--for 10ms --profile ci", 0),
         ("run", "scenarios -E pass", 0),
         ("run", "--shipped groups/nemesis-classic --filter nemesis --seed 0", 0),
-        ("merge", "one --out all --junit b.xml --markdown b.md --annotations", 0),
+        ("merge", "one --out all --junit b.xml --markdown b.md --annotations", 2),
         (replay, "--verify --quiet --wall-limit 10m --out replayed", 0),
         (replay, "--trace --since 1 --quirk truncate-to-high-watermark", 0),
         (replay, "--until 12s", 0),

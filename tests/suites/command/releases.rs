@@ -518,7 +518,7 @@ fn assert_run_opens_whole_and_its_counts_compare(place: &Place, version: &str) {
     assert!(selection("seeds").is_string());
     assert_eq!(selection("seeds"), selection("merged"));
     place
-        .real("report seeds --strict --no-plots")
+        .real("report seeds --no-plots")
         .ended(0)
         .prints("1 requirement met");
 

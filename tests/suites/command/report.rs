@@ -132,7 +132,10 @@ fn reports_have_the_same_bytes_wherever_and_whenever_they_are_drawn(place: &Plac
         fs::remove_file(place.0.join(page)).expect("it exists");
     }
     let said = place.trial("report one").ended(0);
-    assert_eq!(said.out, "drew 1 report\nall results: one/index.html\n");
+    assert_eq!(
+        said.out,
+        "drew 1 report\nall results: one/index.html\npassed; 1 requirement met\n"
+    );
     assert!(first == pages("one"));
     let report = Report::read(&place.0.join("one/small/0"));
     assert_eq!(report.each("links", "href")[0], "../../index.html");
@@ -157,7 +160,7 @@ fn a_report_shows_its_diagnosis_and_links_to_the_shrunk_trial(place: &Place) {
         let diagnosis = json!({ "format": 1, "signature": "", "shrunk": shrunk, "is_shrunk": is_shrunk });
         place.write(&format!("{folder}/diagnosis.json"), &diagnosis.to_string());
     }
-    place.trial("report out").ended(0);
+    place.trial("report out").ended(1);
     let original = Report::read(&place.0.join("out/bad/0"));
     assert_eq!(original.0["diagnosis"]["shrunk"], shrunk);
     assert_eq!(original.each("commands", "purpose"), ["replay", "why"]);
@@ -212,7 +215,7 @@ fn report_draws_the_files_of_earlier_releases(place: &Place) {
     // Without --out, a run of that release had no summary.
     restore(place, "released/data/record-lossy.json", "run/lossy/0/record.json");
     restore(place, "released/data/record-calm.json", "run/calm/0/record.json");
-    let said = place.trial("report run --csv --perfetto").ended(0);
+    let said = place.trial("report run --csv --perfetto --no-strict").ended(0);
     assert!(said.out.contains("2 trials stored without events"), "{}", said.out);
     let report = Report::read(&place.0.join("run/lossy/0"));
     assert!(report.0["timeline"].is_null() && report.0["missing"][0].to_string().contains("no timeline.json"));
@@ -224,7 +227,7 @@ fn report_draws_the_files_of_earlier_releases(place: &Place) {
     assert!(read(place, "merged/index.html").contains("<h2>Failures</h2>"));
 
     restore(place, "command/data/timeline-1.json", "run/calm/0/timeline.json");
-    let said = place.trial("report run/calm/0").ended(0);
+    let said = place.trial("report run/calm/0 --no-strict").ended(0);
     assert_eq!(said.last_line(), "report to open: run/calm/0/report.html");
     assert_in_order(&Report::read(&place.0.join("run/calm/0")).events(), &["was killed"]);
 
@@ -233,7 +236,7 @@ fn report_draws_the_files_of_earlier_releases(place: &Place) {
         "command/data/timeline-1-picture.json",
         "run/calm/0/timeline.json",
     );
-    place.trial("report run/calm/0").ended(0);
+    place.trial("report run/calm/0 --no-strict").ended(0);
     let stored: Value = serde_json::from_str(&read(place, "run/calm/0/timeline.json")).expect("JSON");
     let drawn = &Report::read(&place.0.join("run/calm/0")).0["timeline"]["picture"];
     assert!(
@@ -242,7 +245,7 @@ fn report_draws_the_files_of_earlier_releases(place: &Place) {
     assert_eq!(*drawn, stored["picture"]);
 
     restore(place, "command/data/diagnosis-1.json", "run/calm/0/diagnosis.json");
-    place.trial("report run/calm/0").ended(0);
+    place.trial("report run/calm/0 --no-strict").ended(0);
     let stored: Value = serde_json::from_str(&read(place, "run/calm/0/diagnosis.json")).expect("JSON");
     assert_eq!(Report::read(&place.0.join("run/calm/0")).0["diagnosis"], stored);
 }

@@ -1,4 +1,4 @@
-//! Requirements in each output, and `--strict` in each verb.
+//! Requirements in each output, and `--no-strict` in each verb.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     merged_shards_check_what_one_of_them_could_not,
     a_resumed_sweep_remembers_what_was_not_checked,
     a_latency_is_not_checked_while_records_wait,
-    a_strict_report_repeats_the_stored_verdict,
+    a_report_repeats_the_stored_verdict,
     a_baseline_names_the_counts_that_this_run_lacks,
     failed_sends_are_not_checked_from_the_wire,
     a_baseline_fails_a_group_that_stops_reading_a_topic,
@@ -45,7 +45,7 @@ fn stored(place: &Place, path: &str) -> Value {
 
 fn every_output_says_what_was_not_checked(place: &Place) {
     place.write("a.toml", &format!("forbid = ['lost', 'skipped']\n{UNREAD}"));
-    let reason = "the scenario has no consumer or worker";
+    let reason = "the scenario has no consumer or worker; add one";
     let expected = |trials: u64, stored: &Value| {
         let judged = &stored["record_counts"]["topics"]["orders"]["acknowledged"];
         let subjects = json!([{ "subject": { "topic": "orders" }, "judged": judged, "amount": 0 }]);
@@ -54,7 +54,9 @@ fn every_output_says_what_was_not_checked(place: &Place) {
             { "kind": "forbid", "name": "skipped", "status": "not_checked", "reason": reason, "idle": true, "trials": trials },
         ])
     };
-    let said = place.real("run a.toml --out out --junit junit.xml").ended(0);
+    let said = place
+        .real("run a.toml --out out --junit junit.xml --no-strict")
+        .ended(0);
     said.prints(&format!("not checked: a: forbid skipped: {reason}"));
     assert_eq!(said.last_line(), "passed; 1 requirement not checked");
     let summary = stored(place, "out/summary.json");
@@ -82,7 +84,7 @@ fn every_output_says_what_was_not_checked(place: &Place) {
     for file in ["out/index.html", "out/a/0/report.html"] {
         assert!(place.text(file).contains(reason), "{file}");
     }
-    let said = place.real("run a.toml --seed 0 --json --strict").ended(2);
+    let said = place.real("run a.toml --seed 0 --json").ended(2);
     assert_eq!(said.json()[0]["requirements"], expected(1, &said.json()[0]));
     assert_eq!(said.err.lines().last(), Some("inconclusive; 1 requirement not checked"));
 
@@ -90,18 +92,17 @@ fn every_output_says_what_was_not_checked(place: &Place) {
         .real("merge out --annotations")
         .prints("::warning title=not checked::");
     for command in ["hunt a.toml --trials 1", "merge out", "report out", "report out/a/0"] {
-        place.real(command).ended(0);
-        place.real(&format!("{command} --strict")).ended(2).prints(reason);
+        place.real(&format!("{command} --no-strict")).ended(0);
+        place.real(command).ended(2).prints(reason);
+        place.real(&format!("{command} --no-strict --strict")).ended(2);
     }
-    let said = place
-        .real("run a.toml --seed 0 --strict --set forbid=['lost']")
-        .ended(0);
+    let said = place.real("run a.toml --seed 0 --set forbid=['lost']").ended(0);
     assert_eq!(said.last_line(), "passed; 1 requirement met");
 }
 
 fn a_violation_outweighs_what_was_not_checked(place: &Place) {
     place.write("a.toml", &format!("forbid = ['acknowledged', 'skipped']\n{UNREAD}"));
-    let said = place.real("run a.toml --seed 0 --strict").ended(1);
+    let said = place.real("run a.toml --seed 0").ended(1);
     said.prints("failed; 1 requirement missed, 1 not checked");
     assert_eq!(said.last_command(), "trial replay a.toml --seed 0");
 }
@@ -122,7 +123,7 @@ fn a_forbidden_count_is_replayed_shrunk_explained_and_hunted(place: &Place) {
 
 fn hints_lead_to_a_requirement_that_works(place: &Place) {
     place.write("a.toml", POOL);
-    let run = |name: &str| place.real(&format!("run a.toml --seed 0 --strict --set forbid=['{name}']"));
+    let run = |name: &str| place.real(&format!("run a.toml --seed 0 --set forbid=['{name}']"));
     run("out-of-oder").ended(64).prints("did you mean `out-of-order`?");
     run("disorder").ended(64).prints("the counts are lost, skipped,");
     run("output-order").ended(2).prints("name `out-of-order` instead");
@@ -155,19 +156,14 @@ fn merged_shards_check_what_one_of_them_could_not(place: &Place) {
     };
     for (out, status, exit) in [("idle", "not_checked", 2), ("busy", "met", 0)] {
         let seed = seed_with(status);
-        place
-            .real(&format!("run a.toml --seed {seed} --strict --out {out}"))
-            .ended(exit);
+        place.real(&format!("run a.toml --seed {seed} --out {out}")).ended(exit);
     }
-    let said = place.real("merge idle busy --strict").ended(0);
+    let said = place.real("merge idle busy").ended(0);
     assert_eq!(said.last_line(), "passed; 1 requirement met");
 
     place.real("run a.toml --seeds 0..12 --shard 1/2 --out half").ended(0);
-    place.real("merge half").ended(0);
-    place
-        .real("merge half --strict")
-        .ended(2)
-        .prints("shard 2 of 2 is missing");
+    place.real("merge half --no-strict").ended(0);
+    place.real("merge half").ended(2).prints("shard 2 of 2 is missing");
 }
 
 fn a_resumed_sweep_remembers_what_was_not_checked(place: &Place) {
@@ -191,36 +187,36 @@ fn a_latency_is_not_checked_while_records_wait(place: &Place) {
         workers = [{ name = "billing", topics = ["orders"], stop = "16s" }]
         measures = [{ that = "processed_latency(orders)", below = "2s" }]"#;
     place.write("a.toml", scenario);
-    place.real("run a.toml --seed 0 --strict").ended(0);
+    place.real("run a.toml --seed 0").ended(0);
     place.write("a.toml", &scenario.replace("14s", "20s"));
-    let said = place.real("run a.toml --seed 0 --strict").ended(2);
+    let said = place.real("run a.toml --seed 0").ended(2);
     said.prints("remaining, which could have broken the bound");
 }
 
-fn a_strict_report_repeats_the_stored_verdict(place: &Place) {
+fn a_report_repeats_the_stored_verdict(place: &Place) {
     place.write("a.toml", &format!("forbid = ['out-of-order']\n{POOL}"));
     place.real("run a.toml --seed 0 --out out").ended(1);
-    place.real("report out").ended(0);
-    place.real("report out --strict").ended(1);
-    place.real("report out/a/0 --strict").ended(1);
+    place.real("report out --no-strict").ended(0);
+    place.real("report out").ended(1);
+    place.real("report out/a/0").ended(1);
 
     place.write("a.toml", UNREAD);
     place.real("run a.toml --seed 0 --keep --out passed").ended(0);
-    place.real("report passed --strict").ended(0);
+    place.real("report passed").ended(0);
     place.write("a.toml", "durration = '1s'");
     place.real("run a.toml --out passed").ended(64);
-    place.real("report passed --strict").ended(2);
+    place.real("report passed").ended(2);
 }
 
 fn a_baseline_names_the_counts_that_this_run_lacks(place: &Place) {
     let scenario = format!("{UNREAD}workers = [{{ name = 'billing', topics = ['orders'] }}]");
     place.write("a.toml", &scenario.replace("5s", "15s"));
     place.real("run a.toml --out base").ended(0);
-    let said = place.real("run a.toml --set evidence=wire --strict --out change --baseline base");
+    let said = place.real("run a.toml --set evidence=wire --out change --baseline base");
     assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
     said.prints("skipped in billing is not compared: it is unknown in this run");
     let said = place
-        .real("run a.toml --set workers=[] --strict --out change --baseline base")
+        .real("run a.toml --set workers=[] --out change --baseline base")
         .ended(2);
     said.prints("group billing had ");
 }
@@ -230,8 +226,8 @@ fn failed_sends_are_not_checked_from_the_wire(place: &Place) {
         "a.toml",
         &format!("{UNREAD}measures = [{{ that = 'failed()', below = 1 }}]"),
     );
-    place.real("run a.toml --seed 0 --strict").ended(0);
-    let said = place.real("run a.toml --seed 0 --strict --set evidence=wire").ended(2);
+    place.real("run a.toml --seed 0").ended(0);
+    let said = place.real("run a.toml --seed 0 --set evidence=wire").ended(2);
     said.prints("the wire does not show the sends that fail");
     assert!(!said.out.contains("met in"), "{}", said.out);
 }
@@ -253,10 +249,10 @@ fn a_baseline_fails_a_group_that_stops_reading_a_topic(place: &Place) {
     );
     let said = place.real("run a.toml --out change --baseline base").ended(1);
     said.prints("throughput in billing");
-    place.real("report change --strict").ended(1);
-    let said = place.real("merge change --strict --out merged").ended(2);
+    place.real("report change").ended(1);
+    let said = place.real("merge change --out merged").ended(2);
     said.prints("trial report --baseline");
-    place.real("report merged --strict").ended(2);
+    place.real("report merged").ended(2);
 }
 
 fn a_bound_that_leaves_out_the_harm_is_not_checked(place: &Place) {
@@ -272,7 +268,7 @@ fn a_bound_that_leaves_out_the_harm_is_not_checked(place: &Place) {
             "measures = [{ that = 'processed(billing).mean', above = 1 }]",
             format!(
                 "faults = [{{ at = '12s', for = '1s', stop = 'client billing/1' }}]\n{}",
-                worker.replace("auto", "none")
+                worker.replace("'auto'", "'none', consumer = { 'auto.offset.reset' = 'earliest' }")
             ),
             "repeated or aborted",
         ),
@@ -284,14 +280,14 @@ fn a_bound_that_leaves_out_the_harm_is_not_checked(place: &Place) {
     ] {
         let load = UNREAD.replace("5s", "20s");
         place.write("a.toml", &format!("{load}{requirement}\n{worker}"));
-        place.real("run a.toml --seed 0 --strict").ended(0);
+        place.real("run a.toml --seed 0").ended(0);
         place.write("a.toml", &format!("{load}{requirement}\n{harm}"));
-        place.real("run a.toml --seed 0 --strict").ended(2).prints(reason);
+        place.real("run a.toml --seed 0").ended(2).prints(reason);
     }
 }
 
 fn a_skipped_scenario_is_not_checked(place: &Place) {
-    place.scenario("simulated", "passes", "");
+    place.scenario("simulated", "passes", "faults = [{ at = '1s', kill = 'broker 1' }]");
     place.scenario("real", "passes", "programs = [{ name = 'job', command = 'true' }]");
     let reason = "not checked: scenario real: it has programs or pipelines";
     for verb in [
@@ -299,13 +295,13 @@ fn a_skipped_scenario_is_not_checked(place: &Place) {
         "merge out",
         "hunt scenarios --trials 1",
     ] {
-        let said = place.trial(verb).ended(0);
+        let said = place.trial(&format!("{verb} --no-strict")).ended(0);
         assert_eq!(said.prints(reason).last_line(), "passed; 1 requirement not checked");
-        place.trial(&format!("{verb} --strict")).ended(2);
+        place.trial(verb).ended(2);
     }
     assert!(place.text("junit.xml").contains("<skipped"));
     assert_eq!(stored(place, "out/summary.json")["not_run"][0]["name"], "real");
-    place.trial("run scenarios --strict -E !real").ended(0);
+    place.trial("run scenarios -E !real").ended(0);
 }
 
 fn a_trigger_that_never_fired_is_not_checked(place: &Place) {
@@ -313,7 +309,7 @@ fn a_trigger_that_never_fired_is_not_checked(place: &Place) {
     let faults = "faults = [{ at = { from = '1s', to = '2s' }, when = 'elections(orders/0) >= 5', kill = 'broker 2' }, \
         { at = '3s', for = '10ms', pause = 'broker 1' }]";
     place.write("a.toml", &format!("{faults}\n{UNREAD}"));
-    let said = place.real("run a.toml --strict").ended(2);
+    let said = place.real("run a.toml").ended(2);
     said.prints("not checked: a: fault 1 (kill): its trigger never fired");
     assert_eq!(said.last_line(), "inconclusive; 1 requirement not checked");
 }
@@ -321,7 +317,7 @@ fn a_trigger_that_never_fired_is_not_checked(place: &Place) {
 fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
     place.write("a.toml", &format!("forbid = ['lost']\n{UNREAD}"));
     let drill = "drill a.toml --no-cures --out out --junit junit.xml --only no-failure";
-    place.real(&format!("{drill} --strict")).ended(0);
+    place.real(drill).ended(0);
     let said = place.real(&format!("{drill} --set forbid=['acknowledged']")).ended(1);
     said.prints("which the scenario forbids");
 
@@ -337,6 +333,6 @@ fn a_drill_judges_counts_and_names_what_it_did_not_try(place: &Place) {
     assert_eq!(place.text("junit.xml").matches("<skipped").count(), 2);
     assert!(place.text("out/drill.md").contains("2 requirements not checked"));
     for command in [&format!("{drill},zone-crash"), "merge out", "report out"] {
-        place.real(&format!("{command} --strict")).ended(2);
+        place.real(command).ended(2);
     }
 }

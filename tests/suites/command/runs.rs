@@ -382,7 +382,7 @@ fn faults_that_never_fired_are_reported(place: &Place) {
         let text = fs::read_to_string(place.0.join(&path)).expect("a file");
         place.write(&path, &format!("{text}{fault}"));
     }
-    let said = place.trial("run scenarios").ended(0);
+    let said = place.trial("run scenarios --verbose").ended(2);
     let warnings: Vec<&str> = said
         .out
         .lines()
@@ -401,7 +401,7 @@ fn faults_that_never_fired_are_reported(place: &Place) {
 fn trials_that_promised_nothing_are_reported(place: &Place) {
     place.scenario("silent", "silent", "");
     place.scenario("spoken", "silent/2", "");
-    let said = place.trial("run scenarios").ended(0);
+    let said = place.trial("run scenarios --verbose").ended(0);
     let warnings: Vec<&str> = said.out.lines().filter(|line| line.starts_with("warning:")).collect();
     let untested = "no send was promised anything, and nobody got a record";
     assert_eq!(

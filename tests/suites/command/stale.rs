@@ -90,7 +90,7 @@ fn stale_results_go_when_a_run_is_killed(place: &Place) {
     child.wait().unwrap();
     assert!(!record.exists());
     // The trial of `b` is still there, but makes no pass.
-    place.trial("report out").ended(0);
+    place.trial("report out").ended(2);
     assert!(place.text("out/index.html").contains("No verdict"));
     assert_has_no_results(place);
 }
@@ -172,7 +172,8 @@ fn stale_results_beside_others_give_no_verdict(place: &Place) {
         place.write(&format!("out/{file}"), &place.text("drill/drill.json"));
         place.trial("merge good out").ended(64).prints(why);
         place.trial("report out --baseline good").ended(64).prints(why);
-        place.trial("report out").ended(0).prints(why);
+        place.trial("report out").ended(64).prints(why);
+        place.trial("report out --no-strict").ended(0).prints(why);
         assert!(place.text("out/index.html").contains("No verdict"));
         let exit = if file == "unfinished.txt" { 2 } else { 64 };
         place.trial("merge good out --shards 2").ended(exit);

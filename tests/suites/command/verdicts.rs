@@ -33,7 +33,7 @@ producers = [{ name = "shop", topic = "orders", rate = 10 }]
 workers = [{ name = "billing", topics = ["orders"] }]
 "#;
 
-const RUN: &str = "run shop.toml --seed 0 --strict";
+const RUN: &str = "run shop.toml --seed 0";
 
 fn a_fault_is_tested_only_if_it_meets_load(place: &Place) {
     let stops = "--set producers.shop.stop=20s";
@@ -155,13 +155,13 @@ fn a_baseline_notices_what_is_no_longer_run(place: &Place) {
         "shop.toml",
         &scenario.replace(r#"["orders"] }"#, "['orders', 'refunds'] }"),
     );
-    let run = |flags: &str| place.real(&format!("run shop.toml --seeds 0..4 --no-keep --strict {flags}"));
+    let run = |flags: &str| place.real(&format!("run shop.toml --seeds 0..4 --no-keep {flags}"));
     run("--out before").ended(0);
     run("--baseline before").ended(0);
     run("--baseline before --set workers.billing.topics=['orders']").prints("group billing no longer reads refunds");
     run("--shard 1/2 --out half").ended(0);
-    place.real("report half --strict").ended(2).prints("this is one shard");
-    place.real("report before --strict").ended(0);
+    place.real("report half").ended(2).prints("this is one shard");
+    place.real("report before").ended(0);
 }
 
 fn a_group_that_has_stopped_does_not_recover(place: &Place) {
@@ -193,7 +193,7 @@ fn a_fault_that_no_seed_draws_keeps_its_number(place: &Place) {
                             { at = '30s', for = '1s', stop = 'broker 2' }]";
     let with = |share: &str| {
         place.write("shop.toml", &format!("{SHOP}{}", faults.replace("SHARE", share)));
-        place.real("run shop.toml --seeds 0..8 --strict --no-keep")
+        place.real("run shop.toml --seeds 0..8 --no-keep")
     };
     with("0.000001")
         .ended(2)
@@ -256,13 +256,13 @@ fn a_grid_keeps_no_bound_that_it_did_not_check(place: &Place) {
                 measures = [{ that = 'recovery(billing)', below = '9s' }]";
     place.write("shop.toml", &format!("{SHOP}{more}"));
     let said = place.real("run shop.toml --seed 0 --vary producers.shop.stop=15s,45s");
-    said.ended(0).prints("1 of 2 settings kept all bounds");
+    said.ended(2).prints("1 of 2 settings kept all bounds");
 }
 
 fn latest_stands_for_the_last_command_or_for_none(place: &Place) {
     place.scenario("good", "nothing", "");
     place.scenario("bad", "loses/2", "");
-    let report = || place.trial("report --strict");
+    let report = || place.trial("report");
     for failing in [
         "run scenarios/good.toml --set nonsense=1",
         "hunt missing.toml",
@@ -343,7 +343,7 @@ fn a_limit_that_only_a_probing_load_exceeds_is_not_checked(place: &Place) {
         ),
     );
     let drill = |most: u32| {
-        let flags = "--only consumer-crash --no-cures --strict --set producers.shop.rate=0.1";
+        let flags = "--only consumer-crash --no-cures --set producers.shop.rate=0.1";
         place.real(&format!("drill shop.toml {flags} --set at_most.repeated={most}"))
     };
     drill(4).ended(2).prints("a probing load did not keep it");

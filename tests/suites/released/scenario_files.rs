@@ -105,12 +105,23 @@ fn assert_same_meaning(archives: &[&str], file_count: usize) {
         {
             forget_estimates(&mut released);
         }
+        // A nemesis without a `stop` now leaves time for a recovery.
+        if let Some(nemesis) = released
+            .get_mut("nemesis")
+            .filter(|_| !states_nemesis_stop(&path(name)))
+        {
+            nemesis.as_object_mut().expect("a table").remove("stop");
+        }
         assert_keeps_values(&released, &as_json(&resolve(&path(name))));
         // Users keep the resolved `scenario.toml` of a failed trial, too.
         fs::write(path("resolved"), &file.resolved).expect("a new file");
         assert_keeps_values(&as_json(&file.resolved), &as_json(&resolve(&path("resolved"))));
     }
     fs::remove_dir_all(folder).expect("it was written");
+}
+
+fn states_nemesis_stop(path: &Path) -> bool {
+    files::load_one(path).is_ok_and(|loaded| loaded.marks.contains_key("nemesis.stop"))
 }
 
 /// A profile names a machine. What its CPU and network cost are estimates, which measurements may replace.

@@ -233,7 +233,10 @@ impl EarlyCommit {
         let ruling = self.clause.map_or(Ruling::Violation, Ruling::from);
         let shape = "an offset was committed past unprocessed records";
         let (nodes, coordinator) = (scene.nodes, scene.nodes.named(self.coordinator));
-        scene.earlier(self.at).rule_counting(Check::SkippedProcessing, ruling, shape, &group.notes, count, || {
+        // The work is lost when its owner is interrupted, so the finding and its witness end there.
+        let interruption = is_lost.then(|| self.interruption(nodes, group, partition)).flatten();
+        let at = interruption.as_ref().map_or(self.at, |line| line.at);
+        scene.earlier(at).rule_counting(Check::SkippedProcessing, ruling, shape, &group.notes, count, || {
             let (id, offset, label) = (&group.id, self.offset, model.label(partition));
             let were = if records.len() == 1 { "was" } else { "were" };
             let fate = match is_lost {
@@ -251,7 +254,6 @@ impl EarlyCommit {
                 text: format!("a member requested the commit of offset {offset} of {label} before offset {first} was processed"),
             });
             let evidence = Evidence::from(text).on(partition).and(requested);
-            let interruption = is_lost.then(|| self.interruption(nodes, group, partition)).flatten();
             evidence.because(self.at, format!("{coordinator} accepted the commit")).and(interruption)
         });
     }

@@ -31,7 +31,7 @@ const HEADINGS: [(&str, &str); 11] = [
     ),
     (
         "Seeds and limits",
-        "seed seeds trials for reruns nearby fail-fast no-fail-fast wall-limit jobs",
+        "seed seeds digest trials for reruns nearby fail-fast no-fail-fast wall-limit jobs",
     ),
     ("Changing the scenario", "set vary duration quirk"),
     (

@@ -100,6 +100,9 @@ pub struct LiveArgs {
     /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]
     pub no_plots: bool,
+    /// Print what the checks could not see, even after a pass
+    #[arg(long, short)]
+    pub verbose: bool,
     #[command(flatten)]
     pub overrides: Overrides,
     /// Print one JSON object per trial to stdout; all else but `bootstrap.servers` goes to stderr

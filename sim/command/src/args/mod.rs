@@ -318,7 +318,7 @@ pub struct RunArgs {
     /// Print one JSON object per trial to stdout; all else goes to stderr
     #[arg(long)]
     pub json: bool,
-    /// Print the details of passing scenarios too, as a run of a single scenario does
+    /// Print the details and the warnings of passing scenarios too
     #[arg(long, short)]
     pub verbose: bool,
     /// Keep the files of every trial, including those that pass

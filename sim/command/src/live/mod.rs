@@ -54,7 +54,7 @@ impl Options {
             bind: args.bind,
             advertise: args.advertise.clone(),
             json: args.json,
-            is_verbose: false,
+            is_verbose: args.verbose,
         }
     }
 }

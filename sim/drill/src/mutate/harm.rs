@@ -5,11 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Count;
 use reports::details::Details;
+use serde::Serialize;
 use sim_engine::load::files::Loaded;
 use sim_scenario::toml_file::writer::{text, texts};
 
-use super::Finding;
 use crate::results::Subject;
+
+/// Of two findings on one weakening, the later one stands.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Finding {
+    Harmless,
+    NotChecked,
+    /// It does a harm that no requirement forbids.
+    NotForbidden,
+    /// That harm is a loss.
+    #[serde(rename = "not_forbidden")]
+    LossNotForbidden,
+    Missed,
+    Accepted,
+    Caught,
+}
 
 /// The counts that no sound system has under a single failure, the gravest first. For a group, `Aborted` stands for
 /// aborted records that it processed.

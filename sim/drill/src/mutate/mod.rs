@@ -31,7 +31,8 @@ use sim_scenario::toml_file::writer::commented;
 
 use self::event::Event;
 use self::harm::Comparison;
-pub use self::output::{Finding, Report, Row};
+pub use self::harm::Finding;
+pub use self::output::{Report, Row};
 pub use self::trials::Trials;
 use self::trials::{Mutant, OUT_OF_TIME, Run, run_each, weakened};
 use self::variant::Variant;

@@ -12,6 +12,7 @@ use reports::table::{Cell, Table};
 use serde::Serialize;
 use sim_scenario::toml_file::writer::text;
 
+use super::harm::Finding;
 use super::trials::Mutant;
 
 #[derive(Debug, Serialize)]
@@ -45,23 +46,6 @@ pub struct Row {
     pub detail: String,
     /// The new scenario that catches it.
     pub scenario: Option<PathBuf>,
-}
-
-/// Of two findings on one weakening, the later one stands.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Finding {
-    Harmless,
-    NotChecked,
-    /// It does a harm that no requirement forbids.
-    NotForbidden,
-    /// That harm is a loss.
-    #[serde(rename = "not_forbidden")]
-    LossNotForbidden,
-    Missed,
-    Accepted,
-    Caught,
 }
 
 impl Finding {

@@ -133,7 +133,7 @@ fn a_shrunk_failure_to_settle_passes_without_its_bug() {
         shrunk.after.faults == 1 && scenario.duration < original.duration / 2,
         "{shrunk:?}"
     );
-    run(&scenario, shrunk.seed, Wanted::default()).assert_pass();
+    run(&scenario, shrunk.seed, Wanted::default()).assert_as_expected();
 
     let hurried = Scenario {
         settle: original.settle,

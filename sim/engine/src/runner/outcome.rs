@@ -18,17 +18,14 @@ use crate::panics::Panic;
 use crate::scenario::{Failure, Scenario};
 use crate::verdict::{Finding, Findings, Ruling};
 
-mod differences;
 pub(super) mod faults;
 mod identities;
 mod judgement;
 pub(super) mod limits;
 pub(super) mod pending;
-mod promises;
 pub(super) mod requirements;
 mod signature;
 mod unenforced;
-mod unmodelled;
 mod warning;
 
 #[doc(hidden)]
@@ -36,11 +33,11 @@ pub use identities::{Accepted, Identities, Occurrence, identified};
 pub use judgement::{Judgement, Verdict};
 #[doc(hidden)]
 pub use limits::{Limit, Limited};
+pub use requirements::unmodelled::unmodelled_options;
 pub use signature::Signature;
 #[doc(hidden)]
 pub use unenforced::Guests;
 pub use unenforced::Unenforced;
-pub use unmodelled::unmodelled_options;
 pub use warning::{IdleFault, Warning};
 
 /// Begins what [`Outcome::untested`] says of a trial in which more replicas lost records at one time than `min.insync.replicas` covers.
@@ -149,15 +146,23 @@ impl Outcome {
     /// # Panics
     /// If it did not. The message has the findings, and the seed that reproduces them.
     pub fn assert_pass(&self) -> &Outcome {
+        let doubts = Listing::of(self.assert_as_expected().details.requirements.clone()).not_checked_text();
+        let doubts = Vec::from_iter(doubts.iter().map(|line| terminal(line)));
+        assert!(
+            doubts.is_empty(),
+            "seed {}: inconclusive\n{}",
+            self.seed,
+            doubts.join("\n")
+        );
+        self
+    }
+
+    /// Asserts that the trial came out as its scenario expects, whether or not it checked every requirement.
+    ///
+    /// # Panics
+    /// If it did not.
+    pub fn assert_as_expected(&self) -> &Outcome {
         if self.judgement.word.is_as_expected() {
-            let doubts = Listing::of(self.details.requirements.clone()).not_checked_text();
-            let doubts = Vec::from_iter(doubts.iter().map(|line| terminal(line)));
-            assert!(
-                doubts.is_empty(),
-                "seed {}: inconclusive\n{}",
-                self.seed,
-                doubts.join("\n")
-            );
             return self;
         }
         let violated = self.findings.kept().iter();

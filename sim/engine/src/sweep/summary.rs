@@ -27,7 +27,9 @@ impl Notes {
         let important = notes.iter().filter(|note| note.level == Level::Important);
         let mut doubts = Requirements::default();
         for note in &notes {
-            if let Some(setting) = note.doubtful_setting() {
+            // Each trial has a requirement for such an option of a library.
+            let is_known = |setting: &&str| scenario.unmodelled_options.iter().any(|option| option == setting);
+            if let Some(setting) = note.doubtful_setting().filter(|setting| !is_known(setting)) {
                 let edit = match note.level {
                     Level::NotModelled => "remove it",
                     _ => "change it, or set `deployable = false`",

@@ -63,7 +63,9 @@ pub fn of(section: &str, key: &str) -> Option<String> {
     if let Some(line) = find(section, own) {
         return Some(line);
     }
-    let (table, inline) = section.rsplit_once('.')?;
+    let (table, inline) = section
+        .rsplit_once('.')
+        .or((!section.is_empty()).then_some(("", section)))?;
     let has = |line: &str| line.contains(&format!("{key} = "));
     let behind = |line: &str| line.starts_with(inline) && has(line);
     let found = find(table, behind).or_else(|| find(table, |line| line.starts_with('{') && has(line)));
@@ -87,7 +89,8 @@ pub fn table(section: &str) -> Option<String> {
         };
     }
     let headers = [format!("[{section}]"), format!("[[{section}]]")];
-    blocks().find(|block| headers.iter().any(|header| block.lines().next() == Some(header)))
+    let block = blocks().find(|block| headers.iter().any(|header| block.lines().next() == Some(header)));
+    block.or_else(|| of("", section))
 }
 
 /// The first fault of this kind, whole.

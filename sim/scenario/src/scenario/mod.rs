@@ -97,6 +97,7 @@ use crate::toml_file::section::{derived, flag, optional, section, strings, table
 use crate::toml_file::writer::{list, text, texts};
 
 pub use crate::faults::acl_keys::AclEntry;
+pub use crate::secrets::named::Role;
 pub use aggregate::{Aggregate, Aggregation};
 pub use authorizer::Authorization;
 pub use autoscale::{Autoscale, ScalingPolicy, ScalingRules};
@@ -131,7 +132,6 @@ pub use quotas::ClientQuota;
 pub use rate::{RateChange, RateCurve};
 pub use record_keys::{KeyStrategy, Keys, RecordKeys};
 pub use requests::{Capture, Request};
-pub use rewrite::Role;
 pub use schedule::{ConsumerStep, ScheduledStep, SeekTarget};
 pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};

@@ -57,7 +57,8 @@ pub fn parse_with_time(name: &str, sources: Sources, time: Option<Time>) -> Resu
 }
 
 fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imposed) -> Result<Parsed, ScenarioError> {
-    let document = Document::try_new(sources.clone(), document).map_err(|problems| sources.invalid(problems))?;
+    let document =
+        Document::try_new(sources.clone(), document).map_err(|problems| ScenarioError::invalid(&sources, problems))?;
     let cases = Cases {
         name: name.to_owned(),
         sources: sources.clone(),
@@ -69,7 +70,9 @@ fn parse_cases(name: &str, sources: Sources, own: &[(String, u32)], imposed: Imp
         },
         rewrites: BTreeMap::new(),
     };
-    cases.parse().map_err(|problems| sources.invalid(problems))
+    cases
+        .parse()
+        .map_err(|problems| ScenarioError::invalid(&sources, problems))
 }
 
 /// A text of which each seed makes a scenario.

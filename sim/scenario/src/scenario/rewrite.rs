@@ -4,17 +4,7 @@ use std::sync::Arc;
 
 use super::request_text::Url;
 use super::{Command, Listed, Ready, Request, Scenario};
-
-/// What a text is to the program that gets it.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Role {
-    /// A command line for the shell.
-    Script,
-    /// The argument after this one, which is empty for the first.
-    ArgumentAfter(String),
-    /// The value of this variable.
-    Variable(String),
-}
+use crate::secrets::named::Role;
 
 impl Scenario {
     /// Every script, argument and variable of its programs and queries, then those of its command, and last

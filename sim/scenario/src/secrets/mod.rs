@@ -12,7 +12,7 @@ use reports::secrets::{MASK, hide};
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
-use crate::scenario::Role;
+use self::named::Role;
 
 const QUOTES: [char; 2] = ['"', '\''];
 /// The tables whose keys are the names of settings, variables or headers.

@@ -2,7 +2,16 @@
 
 use core::ops::Range;
 
-use crate::scenario::Role;
+/// What a text is to the program that gets it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Role {
+    /// A command line for the shell.
+    Script,
+    /// The argument after this one, which is empty for the first.
+    ArgumentAfter(String),
+    /// The value of this variable.
+    Variable(String),
+}
 
 /// A name that has one of these anywhere is a secret's, unless it ends in one of [`ATTRIBUTES`].
 const STEMS: [&str; 4] = ["passw", "passphrase", "secret", "credential"];

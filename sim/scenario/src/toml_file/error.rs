@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use reports::encoding::NotText;
 use reports::escape::terminal;
+use reports::secrets::MASK;
 
 use super::sources::Sources;
 use crate::Embedded;
@@ -124,6 +125,19 @@ impl Problem {
 const SHOWN: usize = 20;
 
 impl ScenarioError {
+    /// The error for these problems. One that is about a secret does not quote it.
+    pub(crate) fn invalid(sources: &Sources, mut problems: Vec<Problem>) -> ScenarioError {
+        for Problem { message, span, hint } in &mut problems {
+            for secret in sources.secrets_in(span).filter(|secret| secret.len() > 3) {
+                for words in hint.iter_mut().chain([&mut *message]) {
+                    *words = words.replace(secret, MASK);
+                }
+            }
+        }
+        let sources = sources.clone();
+        ScenarioError::Invalid { sources, problems }
+    }
+
     /// Formats the error with the file, line, column, excerpt and hint of each problem. `fancy` adds colours for a
     /// terminal.
     #[must_use]

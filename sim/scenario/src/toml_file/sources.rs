@@ -4,10 +4,7 @@ use core::ops::Range;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use reports::secrets::MASK;
-
 use super::assignment::Assignment;
-use super::error::{Problem, ScenarioError};
 use super::excerpt::{excerpt, place};
 use crate::secrets::in_toml;
 
@@ -133,25 +130,15 @@ impl Sources {
         excerpt(path, &text[*start..], &(span.start - start..span.end - start), fancy)
     }
 
-    /// The error for these problems. One that is about a secret does not quote it.
-    pub(crate) fn invalid(&self, mut problems: Vec<Problem>) -> ScenarioError {
-        let secrets = Vec::from_iter(self.texts().flat_map(|text| in_toml(text, false)));
-        for Problem { message, span, hint } in &mut problems {
-            for secret in secrets
-                .iter()
-                .filter(|secret| secret.start < span.end && span.start < secret.end)
-            {
-                let text = &self.file_of(secret).text;
-                // A syntax error may quote only a part of the secret.
-                let value = &text[text.floor_char_boundary(secret.start.max(span.start))
-                    ..text.ceil_char_boundary(secret.end.min(span.end))];
-                for words in hint.iter_mut().chain([&mut *message]).filter(|_| value.len() > 3) {
-                    *words = words.replace(value, MASK);
-                }
-            }
-        }
-        let sources = self.clone();
-        ScenarioError::Invalid { sources, problems }
+    /// The parts of secrets that lie within a span. A syntax error may quote only a part of one.
+    pub(super) fn secrets_in(&self, span: &Range<usize>) -> impl Iterator<Item = &str> {
+        let secrets = self.texts().flat_map(|text| in_toml(text, false));
+        let overlapping = secrets.filter(|secret| secret.start < span.end && span.start < secret.end);
+        overlapping.map(|secret| {
+            let text = &self.file_of(&secret).text;
+            &text[text.floor_char_boundary(secret.start.max(span.start))
+                ..text.ceil_char_boundary(secret.end.min(span.end))]
+        })
     }
 
     /// The path, line and column at which a span begins. Lines and columns count from 1.

@@ -108,7 +108,10 @@ fn outputs_lack_an_input_only_if_the_source_was_read(place: &Place) {
     run("source = 'false'")
         .ended(2)
         .prints("outputs that could not be compared: its source exited");
-    run("source = 'sed 4d $TRIAL_STATE/rows'").prints("1 output without a matching input");
+    run("source = 'sed 4d $TRIAL_STATE/rows'");
+    place
+        .real("replay out/billing/0")
+        .prints("1 output without a matching input");
 }
 
 fn aggregates_and_invariants_say_what_they_compared(place: &Place) {

@@ -44,7 +44,7 @@ fn signature(said: &Said) -> String {
 
 fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
     place.write("long.toml", "duration = \"1h\"");
-    let exec = |script: &str| Said::by(real(place, "exec long.toml --out out -- sh -c").arg(script));
+    let exec = |script: &str| Said::by(real(place, "exec long.toml --out out --verbose -- sh -c").arg(script));
     let said = exec("echo to $KAFKA_BOOTSTRAP_SERVERS; echo oops >&2").ended(0);
     assert!(
         said.out.starts_with("to 127.0.0.1:") && said.out.contains("not checked"),

@@ -59,7 +59,7 @@ fn a_dead_broker_refuses_and_returns_with_its_port_and_data(place: &Place) {
     let said = fault(place, &server, &["kill broker 9"]).ended(64);
     assert!(said.err.contains("broker 9"), "{}", said.err);
     fault(place, &server, &[r#"kill = "broker 1", at = "1h""#]).ended(0);
-    let said = server.stop().ended(0);
+    let said = server.stop().ended(2);
     assert!(said.err.contains("1 of 2 faults took effect"), "{}", said.err);
 }
 

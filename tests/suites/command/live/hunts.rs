@@ -31,7 +31,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file,
 ];
 
-const HUNT: &str = "hunt billing.toml --exec --jobs 1";
+/// The scripts send no records, so the faults of their scenario meet no load.
+const HUNT: &str = "hunt billing.toml --exec --jobs 1 --no-strict";
 
 fn service(place: &Place, mode: &str) {
     edited(
@@ -182,7 +183,7 @@ fn a_hunt_runs_no_trial_without_a_reason(place: &Place) {
         place.write("runs", "");
         place
             .real(&format!(
-                "hunt billing.toml --exec --no-images --no-shrink --trials 3 {flags}"
+                "hunt billing.toml --exec --no-images --no-shrink --no-strict --trials 3 {flags}"
             ))
             .ended(code);
         assert_eq!(place.text("runs").lines().count(), runs, "{flags}");
@@ -204,7 +205,7 @@ fn a_failure_that_no_cold_trial_has_is_unconfirmed(place: &Place) {
         let said = place.real(&format!("{HUNT} --trials 1 --out out")).ended(2);
         said.prints("unconfirmed failure (command-failed");
         place.real(said.last_line().strip_prefix("trial ").unwrap()).ended(1);
-        place.real("report out --strict").ended(2);
+        place.real("report out").ended(2);
     }
     place.real(&format!("{HUNT} --trials 1 --out other")).ended(0);
     assert!(!place.0.join("other/unconfirmed").exists());

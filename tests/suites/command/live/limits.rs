@@ -98,7 +98,7 @@ fn a_server_stops_at_its_limit_and_says_so(place: &Place) {
 }
 
 fn a_host_that_falls_behind_is_named(place: &Place) {
-    let server = Server::start(place, None);
+    let server = Server::of(super::real(place, "serve --port 0 --out out --json --verbose"));
     server.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(2));
     server.signal(Signal::CONT);

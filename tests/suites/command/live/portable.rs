@@ -159,7 +159,7 @@ fn a_committed_finding_is_a_case_of_the_hunt(place: &Place) {
     place.write("calm.toml", &format!("{SHORT}command = {{ run = 'true' }}"));
     let hunt = |exit, failures| {
         let said = place
-            .real("hunt calm.toml --exec --trials 1 --regressions found --profile ci --out ci")
+            .real("hunt calm.toml --exec --trials 1 --regressions found --profile ci --out ci --no-strict")
             .ended(exit);
         assert_eq!(place.text("ci/junit.xml").matches("<failure").count(), failures);
         said

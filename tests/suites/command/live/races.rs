@@ -37,7 +37,8 @@ fn compile(place: &Place) {
 fn run(place: &Place, script: &str, rest: &str) -> Said {
     place.write("job.sh", script);
     place.write("job.toml", &format!("{JOB}{rest}"));
-    place.real("exec job.toml --seed 0 --out out")
+    // These jobs send no records, so their faults meet no load.
+    place.real("exec job.toml --seed 0 --out out --no-strict")
 }
 
 fn last_line(place: &Place, script: &str, rest: &str) -> String {

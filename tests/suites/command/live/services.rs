@@ -254,9 +254,7 @@ fn a_hunt_derives_the_fault_that_shows_a_bug(place: &Place) {
 
 fn a_hunt_that_finds_nothing_says_what_it_tried(place: &Place) {
     edited(place, "correct", &[AT_LEAST_ONCE]);
-    let said = place
-        .real("hunt billing.toml --exec --trials 3 --strict --out out")
-        .ended(0);
+    let said = place.real("hunt billing.toml --exec --trials 3 --out out").ended(0);
     // The pipeline, and the two checks that a hunt forbids.
     assert_eq!(said.last_line(), "passed; 3 requirements met");
     said.prints("took effect/tried")
@@ -301,7 +299,7 @@ fn faults_can_outlast_the_command(place: &Place) {
             format!("command = {{ {command} }}\nfaults = [{{ at = '4s', for = '1s', pause = 'client billing/1' }}]");
         billing(place, "correct", "at-least-once", &more);
         let said = place
-            .real("exec billing.toml --virtual-time --json --out out")
+            .real("exec billing.toml --virtual-time --json --out out --no-strict")
             .ended(code);
         said.json()[0]["faults_fired"].clone()
     };

@@ -103,7 +103,7 @@ fn a_sweep_of_exec_says_what_it_did_not_test(place: &Place) {
         "forbid = ['reprocessed']\nfaults = [{ at = '50s', kill = 'broker 1' }]",
     );
     exec(place, "--seeds 0..2 --quiet", "true")
-        .ended(0)
+        .ended(2)
         .prints("not checked: job: fault 1 (kill): it never took effect")
         .prints("not checked: job: forbid reprocessed: it needs what clients report");
 }

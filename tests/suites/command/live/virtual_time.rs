@@ -124,7 +124,9 @@ fn a_clock_fault_reaches_a_program(place: &Place) {
         "job.toml",
         &format!("duration = \"20s\"\n{ONE_BROKER}{programs}\n{fault}"),
     );
-    place.real("exec job.toml --virtual-time --out out").ended(0);
+    place
+        .real("exec job.toml --virtual-time --out out --no-strict")
+        .ended(0);
     assert_eq!(place.text("out/job/0/job-1.log"), "3610\n");
     place
         .real("exec job.toml --out out")

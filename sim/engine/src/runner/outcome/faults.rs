@@ -6,7 +6,7 @@ use core::time::Duration;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
 use reports::account::Cause;
-use reports::requirements::{Kind, NEMESIS, Requirement};
+use reports::requirements::{Kind, NEMESIS, Requirement, Status};
 
 use crate::faults::alter_config::AlterConfig;
 use crate::faults::create_partitions::CreatePartitions;
@@ -292,6 +292,10 @@ pub(super) fn requirements(scenario: &Scenario, injected: &[Injected<'_>]) -> Ve
     if scenario.nemesis.is_some() {
         let why_idle = "no drawn fault took effect; shorten its `interval`, or run more seeds";
         requirements.push(result(NEMESIS.to_owned(), None, why_idle));
+    }
+    for requirement in requirements.iter_mut().filter(|one| scenario.self_test && one.is_idle) {
+        requirement.status = Status::Accepted;
+        requirement.reason = "the faults of a self-test need not touch any work".to_owned();
     }
     requirements
 }

@@ -131,7 +131,7 @@ impl Limit {
     }
 
     /// What its count or check came to.
-    pub(super) fn found(&self, seen: Seen<'_>) -> Option<u64> {
+    pub(in crate::runner) fn found(&self, seen: Seen<'_>) -> Option<u64> {
         match self.on {
             Limited::Count(count) => Some(seen.account.sum(count).records),
             Limited::Check(check) => Some(seen.findings.found(check)),

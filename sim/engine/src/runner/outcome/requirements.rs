@@ -3,16 +3,20 @@
 //! A requirement starts as not checked. What the trial saw can make it missed. It is met only if the trial put it to the
 //! test, and left no [`Doubt`].
 
+mod differences;
+mod promises;
+pub(super) mod unmodelled;
+
 use core::time::Duration;
 
 use reports::account::{Cause, Count};
 use reports::requirements::{Kind, Requirement, Requirements, Subject, SubjectResult};
 use sim_check::Distinct;
 
+use self::unmodelled::{unmodelled_options, why_unmodelled};
 use super::faults::{self, Injected};
 use super::limits::amount;
 use super::unenforced::{Guests, has_keys, why_unenforced};
-use super::unmodelled::{unmodelled_options, why_unmodelled};
 use super::{Judgement, Limit, Limited, Outcome, Warning};
 use crate::history::SimTime;
 use crate::observers::activity::Activity;

@@ -21,6 +21,8 @@ brokers = 3
 "group.initial.rebalance.delay.ms" = 500
 "group.consumer.session.timeout.ms" = 8000
 "group.consumer.heartbeat.interval.ms" = 2000
+"group.consumer.min.session.timeout.ms" = 8000
+"group.consumer.min.heartbeat.interval.ms" = 2000
 
 [[topics]]
 name = "orders"

@@ -148,12 +148,13 @@ impl Checker {
             Some(why) if !are_inputs_known => format!("that could not be compared: {why}"),
             _ => "without a matching input".to_owned(),
         };
+        if tally.unconsumed() > 0 {
+            let inputs = counted(tally.unconsumed() as u64, "input");
+            self.warnings.push(format!(
+                "the pipeline from {input} had {inputs} that had not been consumed when the run ended; let it run longer"
+            ));
+        }
         let notes = [
-            (
-                tally.unconsumed(),
-                "input",
-                "that had not been consumed when the run ended",
-            ),
             (service.count_stored(&pipeline.without_id.inputs), "input", &without_id),
             (tally.unreadable, "output", &without_id),
             (tally.strays, "output", &stray),

@@ -173,7 +173,7 @@ fn keys_need_no_quotes() {
 #[test]
 fn what_is_accepted_with_a_remark() {
     use Kind::{Broker, Consumer, Producer};
-    use Level::{Ignored, Important, Refused};
+    use Level::{Ignored, NotModelled, Refused};
     for (kind, lines, level, part) in [
         (
             Producer,
@@ -188,7 +188,7 @@ fn what_is_accepted_with_a_remark() {
             "`listener.name.a.ssl.client.auth`",
         ),
         (Broker, "queued.max.requests = 500", Ignored, "`queued.max.requests`"),
-        (Broker, "queued.max.requests = 5", Important, "is not modelled"),
+        (Broker, "queued.max.requests = 5", NotModelled, "is not modelled"),
         (Broker, "log.retention.hours = 0", Refused, "`log.retention.hours` = 0"),
         (Producer, "acks = 'ALL'", Refused, "letter case"),
         (

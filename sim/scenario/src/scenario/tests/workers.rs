@@ -219,7 +219,7 @@ fn a_rolling_restart_of_brokers_waits_for_complete_isrs_or_not() {
 
 #[test]
 fn the_nemesis_has_faults_of_workers_besides_those_of_nodes() {
-    let nemesis = "[nemesis]\ninterval = \"100ms\"\nduration = \"1s\"\nmax_concurrent = 1\n";
+    let nemesis = "[nemesis]\nstop = \"60s\"\ninterval = \"100ms\"\nduration = \"1s\"\nmax_concurrent = 1\n";
     let with = |weights: &str| {
         let text = worker(&format!("count = 2\n{nemesis}weights = {{ {weights} }}"));
         nemesis::plan(&read(&text), 1)

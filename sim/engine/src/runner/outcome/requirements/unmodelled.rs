@@ -5,8 +5,8 @@ use reports::account::{Cause, Count};
 use reports::requirements::{Kind, Requirement};
 use sim_scenario::toml_file::libraries::{runs_java_client, title};
 
-use super::Limited;
-use super::requirements::Trial;
+use super::Trial;
+use crate::runner::outcome::Limited;
 use crate::scenario::{Scenario, WorkerGroup};
 
 /// A requirement for each option that a library's model lacks. Everything that a trial shows rests on that model.

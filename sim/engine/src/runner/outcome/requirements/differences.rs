@@ -3,8 +3,8 @@
 use reports::account::Count;
 use reports::requirements::Kind;
 
-use super::requirements::Trial;
-use super::{Limit, Limited};
+use super::Trial;
+use crate::runner::outcome::{Limit, Limited};
 use crate::scenario::{CommitMode, Topic};
 use crate::verdict::Check;
 
@@ -30,7 +30,7 @@ impl Trial<'_> {
                 "producer-snapshots",
                 "keep records for longer than `delivery.timeout.ms`",
             )
-        } else if is_on(Count::Repeated) && self.may_commit_during_validation() {
+        } else if is_on(Count::Repeated) && self.may_repeat_more(limit) {
             (
                 "Kafka does not auto-commit a position while a new leader validates it",
                 "commit-during-validation",
@@ -54,15 +54,25 @@ impl Trial<'_> {
             && self.scenario.topics.iter().any(deletes_early)
     }
 
-    /// That needs a new leader, and then a rebalance.
-    fn may_commit_during_validation(&self) -> bool {
-        let automatic = self
+    /// After a new leader and then a rebalance, Kafka can repeat the records of one more commit interval.
+    fn may_repeat_more(&self, limit: &Limit) -> bool {
+        let rate: f64 = self.scenario.producers.iter().map(|one| one.highest_rate()).sum();
+        let room = limit
+            .amount
+            .saturating_sub(limit.found(self.outcome.seen()).unwrap_or(0));
+        let mut automatic = self
             .scenario
             .workers
             .iter()
             .filter(|one| one.commit == CommitMode::Auto);
-        let mut names = automatic.map(|workers| workers.name.as_str());
-        self.has_fault_on_server() && names.any(|name| self.faults.iter().any(|fault| fault.programs.contains(&name)))
+        self.has_fault_on_server()
+            && automatic.any(|workers| {
+                let is_hit = self
+                    .faults
+                    .iter()
+                    .any(|fault| fault.programs.contains(&workers.name.as_str()));
+                is_hit && rate * workers.consumer.auto_commit_interval_ms as f64 / 1e3 > room as f64
+            })
     }
 
     fn has_fault_on_server(&self) -> bool {

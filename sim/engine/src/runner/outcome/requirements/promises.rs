@@ -4,9 +4,9 @@ use broker_core::config::{AcksSetting, ProducerConfig};
 use reports::account::Count;
 use reports::requirements::Kind;
 
-use super::requirements::Trial;
-use super::unenforced::Guests;
-use super::{Limit, Limited};
+use super::Trial;
+use crate::runner::outcome::unenforced::Guests;
+use crate::runner::outcome::{Limit, Limited};
 use crate::scenario::{CommitMode, KeyStrategy, WorkerGroup, WorkerProgram};
 use crate::toml_file::libraries;
 use crate::verdict::Check;
