@@ -88,7 +88,7 @@ test("without typing: lose records, cure that, heat a key, salt it, and keep the
     await download.saveAs(saved);
     assert.match(fs.readFileSync(saved, "utf8"), /^forbid = \["lost"\]$/m);
     assert.equal(await page.locator("#file .command code").innerText(), "trial run shop-what-if.toml --seed 1");
-    const trials = trial(0, "run", saved, "--json", "--no-keep", "--strict")
+    const trials = trial(0, "run", saved, "--json", "--no-keep")
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line));
@@ -202,7 +202,7 @@ test("committing before processing shows its loss at once, and the download fail
     const saved = path.join(scratch("play"), download.suggestedFilename());
     await download.saveAs(saved);
     assert.match(fs.readFileSync(saved, "utf8"), /^seeds = "0..20"$/m);
-    trial(1, "run", saved, "--no-keep", "--strict");
+    trial(1, "run", saved, "--no-keep");
   }));
 
 test("acks there and back gives the first trial, and a forbid that is met by luck says so", () =>

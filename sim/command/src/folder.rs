@@ -13,6 +13,9 @@ use sim_engine::sweep::keep::{KeepError, LATEST};
 use crate::conclusion::Conclusion;
 use crate::search::corpus;
 
+/// The stored verdict of a figure that only more faults or load have made worse.
+pub const HARDER_TEST: &str = "harder test";
+
 /// Lies beside the summary of a command that ended before all its trials had run.
 pub const UNFINISHED: &str = "unfinished.txt";
 /// Holds a baseline whose place the command that is compared with it has taken: in its folder, or beside `latest`.
@@ -63,9 +66,18 @@ fn has_passed(folder: &Path) -> bool {
         true => Results::load(folder).ok().map(|results| Conclusion::of_drill(&results)),
         false => RunSummary::load(folder)
             .ok()
+            .filter(|summary| !has_worse_figures(summary))
             .map(|summary| Conclusion::of_run(&summary)),
     };
     is_finished(folder) && conclusion.is_some_and(Conclusion::is_pass)
+}
+
+/// A harder test passes although its figures are worse.
+fn has_worse_figures(summary: &RunSummary) -> bool {
+    let verdicts = summary.scenarios.iter().filter_map(|one| one.row.baseline.as_ref());
+    verdicts
+        .flat_map(|verdict| &verdict.changes)
+        .any(|change| change.verdict == HARDER_TEST)
 }
 
 /// The earlier baseline that still stands for a folder, if there is one.

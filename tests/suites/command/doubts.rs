@@ -6,7 +6,10 @@ use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
     a_forbid_that_the_settings_do_not_promise_is_not_checked,
+    operations_retry_topics_and_partitioners_can_break_a_promise,
+    a_large_segment_does_not_hide_retention,
     a_file_accepts_a_doubt_but_no_miss,
+    neither_a_warm_up_nor_a_harder_test_replaces_a_baseline,
     a_bound_is_not_checked_while_a_backlog_grows,
     a_bound_is_not_checked_while_sends_wait_ever_longer,
     dropping_records_meets_no_bound,
@@ -81,6 +84,82 @@ fn a_forbid_that_the_settings_do_not_promise_is_not_checked(place: &Place) {
     run(place, "").ended(2).prints("committing after processing in ledger");
 }
 
+fn operations_retry_topics_and_partitioners_can_break_a_promise(place: &Place) {
+    let scenario = PAYMENTS.replace("30s", "20s");
+    for (fault, doubt) in [
+        (
+            "alter_config = { topic = 'payments', config = { 'retention.ms' = 86400000 } }",
+            None,
+        ),
+        (
+            "alter_config = { topic = 'payments', config = { 'unclean.leader.election.enable' = true } }",
+            Some("unclean.leader.election.enable=true"),
+        ),
+        ("reassign = { topic = 'payments', replication_factor = 2 }", None),
+        (
+            "reassign = { topic = 'payments', replication_factor = 1 }",
+            Some("a single replica"),
+        ),
+    ] {
+        place.write(
+            "a.toml",
+            &format!("forbid = ['lost']\nfaults = [{{ at = '12s', {fault} }}]\n{scenario}"),
+        );
+        let said = run(place, "").ended(if doubt.is_some() { 2 } else { 0 });
+        said.prints(doubt.unwrap_or("passed"));
+    }
+
+    let retrying = scenario.replace(
+        "processing",
+        "program = 'retry-topic', retry_topic = 'retry', dead_letter_topic = 'dead', processing",
+    );
+    let retrying = retrying.replace("topics = [{", "topics = [{ name = 'retry' }, { name = 'dead' }, {");
+    place.write("a.toml", &format!("forbid = ['skipped']\n{retrying}"));
+    run(place, "").ended(0);
+    for (setting, doubt) in [
+        ("topics.retry.replication_factor=1", "a single replica of retry"),
+        ("workers.ledger.producer.acks=1", "the `acks` of the producer of ledger"),
+        ("workers.ledger.copy_first=false", "copy_first=false in ledger"),
+    ] {
+        run(place, setting).ended(2).prints(doubt);
+    }
+
+    let second = "producers = [{ name = 'web', topic = 'payments', rate = 6, keys = { distribution = 'uniform', count = 20 }, \
+        config = { 'enable.idempotence' = true } }, {";
+    let shared = scenario.replace("producers = [{", second).replace("20ms", "0ms");
+    place.write("a.toml", &format!("forbid = ['out-of-order']\n{shared}"));
+    run(place, "").ended(0);
+    let said = run(place, "producers.web.config.trial.client=librdkafka");
+    said.ended(2).prints("sending a key to several partitions");
+
+    place.write("a.toml", &format!("forbid = ['repeated']\n{scenario}"));
+    run(place, "").ended(0);
+    run(place, "workers.ledger.commit=none")
+        .ended(2)
+        .prints("commit=none in ledger");
+}
+
+fn a_large_segment_does_not_hide_retention(place: &Place) {
+    let rest = "forbid = ['skipped']\nfaults = [{ at = '12s', for = '20s', stop = 'client ledger/*' }]";
+    place.write("a.toml", &format!("{rest}\n{}", PAYMENTS.replace("30s", "45s")));
+    run(place, "topics.payments.config.retention.ms=60000").ended(0);
+    let said = run(place, "topics.payments.config.retention.ms=10000");
+    said.ended(2).prints("only `segment.ms` spared them");
+}
+
+fn neither_a_warm_up_nor_a_harder_test_replaces_a_baseline(place: &Place) {
+    place.write("a.toml", &PAYMENTS.replace("30s", "20s"));
+    let compare = |flags: &str| place.real(format!("run a.toml --no-keep --out out --baseline out {flags}").trim_end());
+    place.real("run a.toml --no-keep --out out").ended(0);
+    compare("--set warm_up=15s").ended(2).prints("`warm_up`");
+    for _ in 0..2 {
+        compare("--set workers.ledger.poison=0.2")
+            .ended(0)
+            .prints("harder test");
+    }
+    compare("").ended(0);
+}
+
 fn a_file_accepts_a_doubt_but_no_miss(place: &Place) {
     place.write("a.toml", &format!("forbid = ['lost']\n{LOSS}"));
     let said = run(place, "faults=[]").ended(2);
@@ -116,6 +195,10 @@ fn a_bound_is_not_checked_while_a_backlog_grows(place: &Place) {
     let said = run(place, "workers.ledger.processing=600ms").ended(2);
     said.prints("ledger cannot keep up, so that grows for as long as the load lasts");
     assert_eq!(said.last_line(), "inconclusive; 3 requirements not checked");
+
+    // One member can process 5.9 of the 6 records that arrive each second, which a short trial does not show.
+    let slight = "workers.ledger.count=1 workers.ledger.processing=170ms";
+    run(place, slight).ended(2).prints("its lag keeps growing");
 
     // A period with an end of its own does not depend on what follows.
     place.write(

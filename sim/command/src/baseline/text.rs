@@ -138,7 +138,7 @@ impl Row {
             Verdict::WithinNoise => "within noise",
             Verdict::WithinTolerance => "within tolerance",
             Verdict::Better => "better",
-            Verdict::HarderTest => "harder test",
+            Verdict::HarderTest => crate::folder::HARDER_TEST,
             Verdict::Worse | Verdict::MuchWorse | Verdict::WorseIn(_) => "worse",
         };
         change.verdict = verdict.to_owned();

@@ -31,6 +31,8 @@ pub(crate) struct Activity {
     /// Whether a send succeeded under `acks=0` or `acks=1`.
     pub has_early_acks: bool,
     pub has_batches_without_producer_id: bool,
+    /// The topics that had a partition with a single replica.
+    pub unreplicated_topics: SortedSet<TopicName>,
     pub has_transaction_errors: bool,
     /// Whether retention has deleted records.
     pub has_deleted_records: bool,

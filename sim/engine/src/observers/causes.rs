@@ -58,6 +58,9 @@ impl Observer for Causes {
         match event {
             Event::TopicCreated(created) => drop(self.topics.insert(created.topic, created.name.clone())),
             Event::PartitionChanged(fact) => {
+                if let (Some(topic), [_]) = (self.topics.get(&fact.partition.topic), &fact.replicas[..]) {
+                    self.activity.unreplicated_topics.insert(topic.clone());
+                }
                 let known = self.replicas.entry(fact.partition).or_default();
                 if known.0 < fact.offset {
                     *known = (fact.offset, fact.replicas.clone());

@@ -175,7 +175,14 @@ fn load(scenario: &Scenario) -> Vec<Demand> {
 fn required(scenario: &Scenario) -> Vec<Demand> {
     let plain = |name: String| demand(Kind::Requirement, name, []);
     let seeds = [(Dimension::Seeds, (scenario.seeds.end - scenario.seeds.start) as f64)];
-    let mut all = vec![demand(Kind::Requirement, "the file", seeds)];
+    let mut all = vec![
+        demand(Kind::Requirement, "the file", seeds),
+        demand(
+            Kind::Requirement,
+            "the time after `warm_up`",
+            [(Dimension::From, ms(scenario.warm_up))],
+        ),
+    ];
     for limit in Limit::all(scenario) {
         let (name, amount) = (limit.open().name, limit.amount as f64);
         // `forbid` and `at_most` are two ways to write one limit.

@@ -58,6 +58,19 @@ pub fn limit_warnings(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     })
 }
 
+/// Says that the readers with this name or group, or any if there is none, are too slow for their load by their settings
+/// alone. That shows an overload of a few per cent, which the backlog of a short trial does not.
+#[must_use]
+pub fn overload(scenario: &Scenario, name: Option<&str>) -> Option<Problem> {
+    let mut lint = Lint {
+        scenario,
+        marks: &Marks::default(),
+        found: Vec::new(),
+    };
+    lint.overloads(|reader| name.is_none_or(|name| reader.name == name || reader.group == Some(name)));
+    lint.found.pop()
+}
+
 fn of_case(scenario: &Scenario, marks: &Marks) -> Vec<Problem> {
     let mut lint = Lint {
         scenario,

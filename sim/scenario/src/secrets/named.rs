@@ -148,6 +148,8 @@ pub fn is_secret(name: &str, value: &str) -> bool {
         ["vault", .., "secret", "id"] => true,
         [.., "pass" | "pwd" | "pw"] | ["oldpwd"] => name != "PWD" && name != "OLDPWD",
         ["cookie"] => true,
+        // librdkafka's `ssl.key.pem` is the key itself.
+        [.., "key", "pem"] => !value.ends_with(".pem"),
         [.., "cookie"] if value.contains('=') => true,
         [.., last] if ATTRIBUTE_WORDS.contains(&last) || ends_in(&ATTRIBUTES) => false,
         _ if STEMS.iter().any(|stem| joined.contains(stem)) || ends_in(&ENDINGS) => true,

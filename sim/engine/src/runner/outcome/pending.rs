@@ -191,8 +191,20 @@ impl Pending<'_> {
         let kept = config.retention_ms.get().map(millis).into_iter().chain(by_size).min()?;
         // Retention deletes only closed segments while records arrive.
         let rolls_after = millis(config.segment_ms).min(time_for(config.segment_bytes));
-        if !config.cleanup_policy.deletes() || rolls_after > scenario.duration + HORIZON {
+        if !config.cleanup_policy.deletes() {
             return None;
+        }
+        if rolls_after > scenario.duration {
+            if self.longest_unread(&topic.name) > kept {
+                return Some(format!(
+                    "records of {} stayed unread for longer than `retention.ms`, and only `segment.ms` spared them; set that \
+                     to 5000",
+                    topic.name
+                ));
+            }
+            if rolls_after > scenario.duration + HORIZON {
+                return None;
+            }
         }
         let interval = scenario.cluster.config.log_retention_check_interval_ms;
         self.expiry(
@@ -219,9 +231,8 @@ impl Pending<'_> {
     /// The reason if records of a topic stay unread for longer than something is `kept`, and a periodic check spares it.
     fn expiry(&self, topic: &str, (setting, kept): (&str, Duration), check: (&str, u64)) -> Option<String> {
         let (sending, reading) = (self.longest(Span::Publish, topic), self.longest(Span::EndToEnd, topic));
-        let unread = reading.ever.saturating_sub(sending.ever);
         let (check, interval) = check;
-        if unread > kept && millis(interval) > PROMPT {
+        if self.longest_unread(topic) > kept && millis(interval) > PROMPT {
             return Some(format!(
                 "records of {topic} stayed unread for longer than `{setting}`, and only `{check}` spared them; set that \
                  to 1000 in `[cluster.config]`"
@@ -333,6 +344,12 @@ impl Pending<'_> {
         }
     }
 
+    /// The longest time for which a record of a topic was in the log and unread.
+    fn longest_unread(&self, topic: &str) -> Duration {
+        let (sending, reading) = (self.longest(Span::Publish, topic), self.longest(Span::EndToEnd, topic));
+        reading.ever.saturating_sub(sending.ever)
+    }
+
     fn longest(&self, span: Span, topic: &str) -> Longest {
         self.waits.get(&(span, topic.to_owned())).copied().unwrap_or_default()
     }
@@ -347,7 +364,7 @@ impl Pending<'_> {
     }
 
     /// The settings of a topic after the faults that have changed them.
-    fn final_config(&self, topic: &Topic) -> TopicConfig {
+    pub fn final_config(&self, topic: &Topic) -> TopicConfig {
         let mut config = topic.config.clone();
         let changes = self
             .fired()

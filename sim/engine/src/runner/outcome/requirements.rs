@@ -22,7 +22,7 @@ use crate::history::SimTime;
 use crate::observers::activity::Activity;
 use crate::scenario::measures::{Quantity, Whose};
 use crate::scenario::places::input_name;
-use crate::scenario::{Measure, Scenario};
+use crate::scenario::{Measure, Scenario, lint};
 use crate::verdict::{Check, Finding, Ruling, Unit};
 
 /// The checks whose findings break a pipeline's guarantee.
@@ -114,7 +114,7 @@ impl Trial<'_> {
                 let (measure, measured) = (&self.scenario.measures[index], &self.outcome.measures[index]);
                 unknown(measured.is_met.is_none().then_some(&measured.evidence))?;
                 idle(self.why_unmeasured(measure))?;
-                return unknown(self.why_misleading(measure));
+                return unknown(self.why_misleading(measure).or_else(|| self.why_overloaded(measure)));
             }
             Limited::Check(check) if is_upper => self.evidence_of_check(check)?,
             Limited::Check(_) => {}
@@ -320,6 +320,20 @@ impl Trial<'_> {
             }
             _ => None,
         }
+    }
+
+    fn why_overloaded(&self, measure: &Measure) -> Option<String> {
+        let is_of_backlog = match measure.quantity {
+            Quantity::OnTime => measure.above.is_some(),
+            Quantity::Lag | Quantity::OffsetLag | Quantity::TimeLag => measure.below.is_some(),
+            Quantity::EndToEndLatency | Quantity::ProcessedLatency => measure.below.is_some(),
+            _ => false,
+        };
+        if !is_of_backlog || measure.until.is_some() {
+            return None;
+        }
+        let problem = lint::overload(self.scenario, measure.of.as_deref())?;
+        Some(format!("{}; {}", problem.message, problem.hint?))
     }
 
     fn is_decided(&self) -> Evidence {

@@ -23,8 +23,13 @@ impl<'a> Lint<'a> {
         if self.expects(Check::Overload) || self.requires(Quantity::Lag) || is_forbidden {
             return;
         }
-        let readers: Vec<Reader<'_>> = scenario.readers().collect();
-        for reader in &readers {
+        self.overloads(|_| true);
+    }
+
+    /// Warns of each selected group, or plain consumer, that is too slow for its load.
+    pub(super) fn overloads(&mut self, is_selected: impl Fn(&Reader<'_>) -> bool) {
+        let readers: Vec<Reader<'_>> = self.scenario.readers().collect();
+        for reader in readers.iter().filter(|reader| is_selected(reader)) {
             let shares_work =
                 |it: &&Reader<'_>| it.path == reader.path || it.group.is_some() && it.group == reader.group;
             let members: Vec<&Reader<'_>> = readers.iter().filter(shares_work).collect();

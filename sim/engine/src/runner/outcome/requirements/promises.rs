@@ -34,13 +34,19 @@ impl Trial<'_> {
         };
         let mut workers = self.scenario.workers.iter();
         let (setting, edit) = match count {
-            Count::Lost => self.early_acks().or_else(|| self.fragile_topic()),
+            Count::Lost => self.early_acks().or_else(|| {
+                let mut written = self.outcome.details.account.topics.keys();
+                written.find_map(|topic| self.fragile_topic(topic))
+            }),
             Count::Duplicated => self.without_idempotence(1),
             Count::Reordered => self.without_idempotence(2),
             Count::OutOfOrder => (self.without_idempotence(2))
                 .or_else(|| self.salted_keys())
+                .or_else(|| self.moved_keys())
                 .or_else(|| workers.find_map(|workers| self.unordered_work(workers))),
-            Count::Skipped => workers.find_map(|workers| self.unfinished_work(workers)),
+            Count::Skipped => {
+                workers.find_map(|workers| self.unfinished_work(workers).or_else(|| self.lost_retries(workers)))
+            }
             Count::Repeated => workers.find_map(|workers| self.repeated_work(workers)),
             _ => None,
         }?;
@@ -74,19 +80,18 @@ impl Trial<'_> {
         Some((setting, "set `acks` to `all`"))
     }
 
-    fn fragile_topic(&self) -> Option<Weakness> {
-        let written = &self.outcome.details.account.topics;
-        let topics = self.scenario.topics.iter();
-        topics
-            .filter(|topic| written.contains_key(&topic.name))
-            .find_map(|topic| {
-                if topic.replication_factor == 1 {
-                    let setting = format!("a single replica of {}", topic.name);
-                    return Some((setting, "raise its `replication_factor`"));
-                }
-                let setting = format!("unclean.leader.election.enable=true in {}", topic.name);
-                (topic.config.unclean_leader_election_enable).then_some((setting, "set it to false"))
-            })
+    /// An operation may have changed the topic's replicas or its settings.
+    fn fragile_topic(&self, name: &str) -> Option<Weakness> {
+        let topic = self.scenario.topics.iter().find(|topic| topic.name == name);
+        let mut unreplicated = self.activity.unreplicated_topics.iter();
+        if unreplicated.any(|other| *other.0 == *name) || topic.is_some_and(|topic| topic.replication_factor == 1) {
+            return Some((format!("a single replica of {name}"), "raise its `replication_factor`"));
+        }
+        let topic = topic?;
+        let configs = [&topic.config, &self.pending.final_config(topic)];
+        let setting = format!("unclean.leader.election.enable=true in {name}");
+        let is_unclean = configs.iter().any(|config| config.unclean_leader_election_enable);
+        is_unclean.then_some((setting, "set it to false"))
     }
 
     /// A producer that retries without idempotence, and can have this many requests in flight.
@@ -97,13 +102,19 @@ impl Trial<'_> {
         });
         let was_seen = in_flight == 1 && self.activity.has_batches_without_producer_id;
         let setting = setting.or_else(|| self.guest(was_seen, "without idempotence"))?;
-        Some((setting, "enable idempotence"))
+        Some((setting, "enable idempotence, which needs `acks` = `all`"))
     }
 
     fn salted_keys(&self) -> Option<Weakness> {
         let mut producers = self.scenario.producers.iter();
         let salted = producers.find(|one| matches!(one.keys.strategy, KeyStrategy::Salted(2..)))?;
         Some((format!("salting in {}", salted.name), "remove `salted`"))
+    }
+
+    fn moved_keys(&self) -> Option<Weakness> {
+        let setting = "sending a key to several partitions".to_owned();
+        let edit = "give all producers one partitioner, and add no partitions";
+        (self.outcome.findings.found(Check::KeyMoved) > 0).then_some((setting, edit))
     }
 
     /// Whether an attempt to process a record can fail without any fault.
@@ -151,12 +162,33 @@ impl Trial<'_> {
         Some((format!("{setting} {}", workers.name), edit))
     }
 
+    /// A record whose copy in the retry topic is lost, or never written, is never tried again.
+    fn lost_retries(&self, workers: &WorkerGroup) -> Option<Weakness> {
+        let WorkerProgram::RetryTopic {
+            retry_topic,
+            copy_first,
+            ..
+        } = &workers.program
+        else {
+            return None;
+        };
+        if !copy_first {
+            return Some((format!("copy_first=false in {}", workers.name), "set it to true"));
+        }
+        let setting = format!("the `acks` of the producer of {}", workers.name);
+        let early_acks = (workers.producer.acks != AcksSetting::All).then_some((setting, "set it to `all`"));
+        early_acks.or_else(|| self.fragile_topic(retry_topic))
+    }
+
     /// Whether a fault interrupts a worker between processing and committing is a matter of timing.
     fn repeated_work(&self, workers: &WorkerGroup) -> Option<Weakness> {
+        if workers.commit == CommitMode::None {
+            return Some((format!("commit=none in {}", workers.name), "set `commit` to `after`"));
+        }
         let mut abrupt = self.faults.iter().filter(|fault| !GRACEFUL.contains(&fault.kind));
         let is_interrupted = abrupt.any(|fault| fault.programs.contains(&workers.name.as_str()));
         let commits_afterwards = !matches!(workers.commit, CommitMode::Before | CommitMode::Transaction);
         let setting = format!("committing after processing in {}", workers.name);
-        (is_interrupted && commits_afterwards).then_some((setting, "bound `repeated` with `at_most` instead"))
+        (is_interrupted && commits_afterwards).then_some((setting, "allow some with `at_most`"))
     }
 }
