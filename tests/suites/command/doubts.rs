@@ -196,8 +196,8 @@ fn a_bound_is_not_checked_while_a_backlog_grows(place: &Place) {
     said.prints("ledger cannot keep up, so that grows for as long as the load lasts");
     assert_eq!(said.last_line(), "inconclusive; 3 requirements not checked");
 
-    // One member can process 5.9 of the 6 records that arrive each second, which a short trial does not show.
-    let slight = "workers.ledger.count=1 workers.ledger.processing=170ms";
+    // One member can process 5.95 of the 6 records that arrive each second, which a short trial does not show.
+    let slight = "workers.ledger.count=1 workers.ledger.processing=168ms duration=16s";
     run(place, slight).ended(2).prints("its lag keeps growing");
 
     // A period with an end of its own does not depend on what follows.

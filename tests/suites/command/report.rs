@@ -223,7 +223,7 @@ fn report_draws_the_files_of_earlier_releases(place: &Place) {
     assert!(read(place, "run/index.html").contains("<a href=\"lossy/0/report.html\">lossy, seed 0</a>"));
 
     restore(place, "released/data/merged/summary.json", "merged/summary.json");
-    place.trial("report merged").ended(0);
+    place.trial("report merged").ended(1);
     assert!(read(place, "merged/index.html").contains("<h2>Failures</h2>"));
 
     restore(place, "command/data/timeline-1.json", "run/calm/0/timeline.json");

@@ -41,10 +41,10 @@ pub fn results(outcome: &Outcome) -> String {
             .details
             .requirements
             .get(Kind::Measure, &MeasuredRange::of(measured).0);
-        let word = match requirement.map(|one| one.status) {
-            Some(Status::Met) => "met",
-            Some(Status::Missed) => "missed",
-            Some(Status::NotChecked) => continue,
+        let word = match (measured.is_met, requirement.map(|one| one.status)) {
+            (Some(false), _) => "missed",
+            (_, Some(Status::NotChecked)) => continue,
+            (Some(true), None | Some(Status::Met)) if !measured.bounds.is_empty() => "met",
             _ => "taken",
         };
         lines.push(format!("measure {word}: {}", measured.evidence));

@@ -37,12 +37,7 @@ impl Series {
             ));
         }
         let senders = if waits_for_readers {
-            Vec::from_iter(
-                readers
-                    .iter()
-                    .flat_map(|name| exact.topics_of(name))
-                    .map(|topic| Some(topic)),
-            )
+            Vec::from_iter(readers.iter().flat_map(|name| exact.topics_of(name)).map(Some))
         } else {
             vec![subject]
         };
