@@ -74,7 +74,7 @@ def with_model(cell: Cell) -> Table:
         scenario["producers"][0]["config"] = config
         # Only a group's count of disorder is by key. Like the real audit, this one reads the finished log.
         start = f"{seconds(scenario['duration']) - AUDIT:.0f}s"
-        committed = {"isolation.level": "read_committed"}
+        committed = {"isolation.level": "read_committed", "auto.offset.reset": "earliest"}
         scenario["workers"] = [{"name": "audit", "topics": ["orders"], "start": start, "consumer": committed}]
     return scenario
 
