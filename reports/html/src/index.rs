@@ -330,7 +330,8 @@ fn details(row: &SummaryRow) -> Vec<String> {
         format!("{what}: {figures}, met in {} of {}", measured.met, measured.trials)
     });
     let detail = (!row.detail.is_empty()).then(|| row.detail.clone());
-    let warnings = row.warnings().into_iter().map(|warning| format!("warning: {warning}"));
+    let label = if row.has_passed() { "note" } else { "warning" };
+    let warnings = row.remarks().into_iter().map(|remark| format!("{label}: {remark}"));
     detail
         .into_iter()
         .chain(row.record_lines())

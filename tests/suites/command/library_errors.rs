@@ -17,7 +17,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_limit_on_transactions_is_not_checked_after_an_error,
     a_count_of_failed_sends_is_not_checked_where_the_library_may_fail_more,
     a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error,
-    the_hint_for_an_inverted_option_keeps_its_meaning,
+    an_inverted_option_keeps_its_meaning,
     a_limit_is_not_checked_beside_an_option_that_the_model_lacks,
     a_limit_is_not_checked_after_errors_that_the_model_handles_as_java_does,
     settings_load_as_people_write_them,
@@ -213,10 +213,17 @@ fn a_real_option_gets_a_note_or_a_warning_and_a_misspelt_one_is_an_error(place: 
         .prints(r#"did you mean `"AutoCommitMarks"`?"#);
 }
 
-fn the_hint_for_an_inverted_option_keeps_its_meaning(place: &Place) {
+fn an_inverted_option_keeps_its_meaning(place: &Place) {
     for (is_disabled, commit) in [(true, "after"), (false, "auto")] {
         let settings = format!(r#""trial.client" = "franz-go", DisableAutoCommit = {is_disabled}"#);
-        lint_worker(place, &settings).prints(&format!(r#"remove it, and say `commit = "{commit}"`"#));
+        lint_worker(place, &settings).ended(0);
+        let scenario = place.text("shop.toml");
+        for stated in ["after", "auto"] {
+            place.write("shop.toml", &format!("{scenario}commit = '{stated}'"));
+            place
+                .real("lint shop.toml")
+                .ended(if stated == commit { 0 } else { 64 });
+        }
     }
 }
 

@@ -212,7 +212,7 @@ fn notes_on_the_scenario_are_reported(place: &Place) {
     );
     let notes = results.field("notes").as_array().expect("notes");
     place.write("other.toml", "duration = \"1s\"\ntopics = [{ name = \"a\" }]");
-    let brief = place.trial("run case.toml other.toml").ended(0).out;
+    let brief = place.trial("run case.toml other.toml").ended(2).out;
     for subject in ["is a choice", "Kafka refuses `segment.bytes`"] {
         let note = notes
             .iter()

@@ -106,7 +106,9 @@ fn cure(place: &Place, deployment: &Deployment, flags: &str) {
     let harmed = Vec::from_iter(cells(results).filter(|cell| cell["harms"].is_array()));
     assert!(harmed.is_empty(), "{harmed:#?}");
     place
-        .real(&format!("drill trial/cured.toml --jobs 1 --no-cures --out all --no-strict {flags}"))
+        .real(&format!(
+            "drill trial/cured.toml --jobs 1 --no-cures --out all --no-strict {flags}"
+        ))
         .ended(0);
     for risk in items(&results["risks"]).filter_map(Value::as_str) {
         assert!(!risk.contains("replication.factor"), "{risk}");

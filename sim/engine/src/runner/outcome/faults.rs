@@ -29,6 +29,9 @@ const TAIL: Duration = Duration::from_millis(100);
 /// A fault that is healed sooner than this has hardly begun. Clients need as long to resume after a fault.
 const ONSET: Duration = Duration::from_secs(1);
 
+/// The faults of connections, which need traffic at both of their ends.
+pub(super) const BETWEEN_NODES: [&str; 6] = ["partition", "link", "one_way", "drop", "hold", "load_balancer"];
+
 /// A fault of the plan that took effect.
 pub(in crate::runner) struct Injected<'a> {
     pub fired: &'a FiredFault,
@@ -142,8 +145,6 @@ fn hits_only_idle_nodes(
     fired: &FiredFault,
     clients: &SortedMap<NodeId, String>,
 ) -> bool {
-    /// These need traffic at both of their ends.
-    const BETWEEN_NODES: [&str; 6] = ["partition", "link", "one_way", "drop", "hold", "load_balancer"];
     let kind = fault.entry().key.name;
     // An operation, such as adding a broker, gives its target work.
     if fault.is_over_at_once() && kind != "restart" {

@@ -4,6 +4,7 @@ use reports::account::Count;
 use reports::requirements::Kind;
 
 use super::Trial;
+use crate::runner::outcome::faults::BETWEEN_NODES;
 use crate::runner::outcome::{Limit, Limited};
 use crate::scenario::{CommitMode, Topic};
 use crate::verdict::Check;
@@ -75,9 +76,13 @@ impl Trial<'_> {
             })
     }
 
+    /// A server that is only the other end of a client's broken connection keeps its leaderships.
     fn has_fault_on_server(&self) -> bool {
         let first_client = self.scenario.cluster.first_client();
-        let mut nodes = self.faults.iter().flat_map(|fault| &fault.fired.targets);
-        nodes.any(|node| *node < first_client)
+        let mut faults = self.faults.iter();
+        faults.any(|fault| {
+            let is_of_client = BETWEEN_NODES.contains(&fault.kind) && !fault.programs.is_empty();
+            !is_of_client && fault.fired.targets.iter().any(|node| *node < first_client)
+        })
     }
 }
