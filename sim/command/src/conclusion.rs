@@ -117,7 +117,7 @@ impl Conclusion {
     }
 
     /// Whether it is a pass in which everything was checked.
-    pub fn is_pass(self) -> bool {
+    pub fn passes(self) -> bool {
         self.decide(true).0 == Exit::AsExpected
     }
 

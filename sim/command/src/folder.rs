@@ -69,7 +69,7 @@ fn has_passed(folder: &Path) -> bool {
             .filter(|summary| !has_worse_figures(summary))
             .map(|summary| Conclusion::of_run(&summary)),
     };
-    is_finished(folder) && conclusion.is_some_and(Conclusion::is_pass)
+    is_finished(folder) && conclusion.is_some_and(Conclusion::passes)
 }
 
 /// A harder test passes although its figures are worse.

@@ -105,23 +105,49 @@ fn assert_same_meaning(archives: &[&str], file_count: usize) {
         {
             forget_estimates(&mut released);
         }
-        // A nemesis without a `stop` now leaves time for a recovery.
-        if let Some(nemesis) = released
-            .get_mut("nemesis")
-            .filter(|_| !states_nemesis_stop(&path(name)))
-        {
-            nemesis.as_object_mut().expect("a table").remove("stop");
-        }
-        assert_keeps_values(&released, &as_json(&resolve(&path(name))));
+        forget_changed_defaults(&mut released, &path(name));
+        assert_keeps_values(&released, &with_default_reset(&resolve(&path(name))));
         // Users keep the resolved `scenario.toml` of a failed trial, too.
         fs::write(path("resolved"), &file.resolved).expect("a new file");
-        assert_keeps_values(&as_json(&file.resolved), &as_json(&resolve(&path("resolved"))));
+        assert_keeps_values(
+            &as_json(&file.resolved),
+            &with_default_reset(&resolve(&path("resolved"))),
+        );
     }
     fs::remove_dir_all(folder).expect("it was written");
 }
 
-fn states_nemesis_stop(path: &Path) -> bool {
-    files::load_one(path).is_ok_and(|loaded| loaded.marks.contains_key("nemesis.stop"))
+/// Leaves out the values that a file does not state, and whose defaults 0.13.0 has corrected.
+fn forget_changed_defaults(scenario: &mut serde_json::Value, file: &Path) {
+    let marks = files::load_one(file).expect("it loads").marks;
+    let mut changed = vec![("/nemesis".to_owned(), "stop")];
+    for index in 0..scenario["workers"].as_array().map_or(0, Vec::len) {
+        let consumer = format!("/workers/{index}/consumer");
+        changed.extend([(consumer.clone(), "auto.offset.reset"), (consumer, "isolation.level")]);
+    }
+    for index in 0..scenario["consumers"].as_array().map_or(0, Vec::len) {
+        changed.push((format!("/consumers/{index}/config"), "auto.offset.reset"));
+    }
+    for (table, key) in changed {
+        let is_stated = marks.contains_key(&format!("{}.{key}", table[1..].replace('/', ".")));
+        if let Some(table) = scenario.pointer_mut(&table).filter(|_| !is_stated) {
+            table.as_object_mut().expect("a table").remove(key);
+        }
+    }
+}
+
+/// Earlier releases wrote `auto.offset.reset=latest`, which is now the default.
+fn with_default_reset(text: &str) -> serde_json::Value {
+    let mut scenario = as_json(text);
+    for (list, table) in [("workers", "consumer"), ("consumers", "config")] {
+        for reader in scenario[list].as_array_mut().into_iter().flatten() {
+            let reset = &mut reader[table]["auto.offset.reset"];
+            if reset.is_null() {
+                *reset = "latest".into();
+            }
+        }
+    }
+    scenario
 }
 
 /// A profile names a machine. What its CPU and network cost are estimates, which measurements may replace.
