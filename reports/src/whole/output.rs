@@ -168,7 +168,7 @@ impl Output {
         if list.forget(self.name()) { list.save() } else { Ok(()) }
     }
 
-    /// Moves the file to a new place, whoever wrote it.
+    /// Moves the file to another path, even if Trial did not write it.
     pub fn move_to(&self, to: &Path) -> io::Result<()> {
         fs::create_dir_all(folder_of(to))?;
         fs::rename(&self.path, to)?;

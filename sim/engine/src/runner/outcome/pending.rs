@@ -410,5 +410,9 @@ fn is_of_reading(measure: &Measure, name: &str, group: Option<&str>) -> bool {
             measure.quantity,
             Quantity::EndToEndLatency | Quantity::ProcessedLatency | Quantity::Pause
         );
-    is_of_readers && measure.of.as_deref().is_none_or(|of| of == name || Some(of) == group)
+    is_of_readers
+        && measure
+            .of
+            .as_deref()
+            .is_none_or(|subject| subject == name || Some(subject) == group)
 }
