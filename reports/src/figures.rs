@@ -52,6 +52,9 @@ pub struct Figures {
     /// Whether a call of a service could take effect although it failed. Before 0.12.0, `repeated` left those out.
     #[serde(skip_serializing_if = "core::ops::Not::not")]
     pub has_ambiguous_calls: bool,
+    /// Whether a producer or a worker has an `abort_rate`.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub aborts_at_random: bool,
     /// The longest time without writes in any topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub longest_outage: Option<f64>,

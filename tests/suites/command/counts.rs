@@ -10,6 +10,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     a_loss_that_appears_or_grows_fails_the_baseline,
     a_rare_loss_in_other_seeds_of_the_same_scenario_is_noise,
     fewer_retries_are_not_worse_than_the_baseline,
+    a_higher_abort_rate_is_worse_than_the_baseline,
     a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group,
     a_long_trial_has_a_close_up_of_its_fault,
 ];
@@ -135,6 +136,21 @@ fn fewer_retries_are_not_worse_than_the_baseline(place: &Place) {
         .real("run a.toml --seeds 0..5 --baseline main --set workers.billing.failure=0.01")
         .ended(0)
         .prints("a throughput");
+}
+
+fn a_higher_abort_rate_is_worse_than_the_baseline(place: &Place) {
+    let aborting = "rate = 10, config.transactional.id = 'shop', transactions = { duration = '1s', abort_rate = 0.1 }";
+    place.write(
+        "a.toml",
+        &WORKER
+            .replace("rate = 10", aborting)
+            .replace("brokers = 1", "brokers = 3"),
+    );
+    place.real("run a.toml --seeds 0..5 --out main").ended(0);
+    place
+        .real("run a.toml --seeds 0..5 --baseline main --set producers.shop.transactions.abort_rate=0.4")
+        .ended(1)
+        .prints("aborted in orders is");
 }
 
 fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place) {

@@ -266,6 +266,10 @@ impl Kind {
             _ => false,
         };
         let (resolution, slack, outlier) = match self {
+            // Any edit that shifts the timing changes which transactions `abort_rate` draws, and each has many records.
+            Kind::Records(Count::Aborted) if trials.iter().any(|trial| trial.aborts_at_random) => {
+                (1e-6, 5.0, Outlier::Ignored)
+            }
             // Whether a few records are in flight when a process dies, or when the trial ends, is a matter of timing.
             Kind::Records(Count::Failed | Count::Repeated | Count::Remaining | Count::Aborted) => {
                 (1e-6, 5.0, Outlier::IfPaired)

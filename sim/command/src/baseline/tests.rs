@@ -87,6 +87,28 @@ fn a_larger_fault_or_group_hides_nothing() {
 }
 
 #[test]
+fn one_more_aborted_transaction_is_worse_unless_the_application_aborts_at_random() {
+    let aborting = |aborts_at_random: bool, in_first_seed: u64, p50_ms: f64| {
+        let mut run = run(3, &edited("/topics/orders/publish/p50_ms", p50_ms.into()));
+        let details = &mut run.scenarios[0].row.details;
+        let mut trials = serde_json::to_value(&details.figures).unwrap();
+        for (seed, aborted) in [in_first_seed, 14, 21].into_iter().enumerate() {
+            trials[seed]["other_counts"] = json!({ "aborted": { "orders": aborted } });
+            trials[seed]["aborts_at_random"] = aborts_at_random.into();
+        }
+        details.figures = serde_json::from_value(trials).unwrap();
+        let mut counts = serde_json::to_value(&details.account).unwrap();
+        counts["topics"]["orders"]["aborted"] = (in_first_seed + 35).into();
+        details.account = serde_json::from_value(counts).unwrap();
+        run
+    };
+    for (is_random, expected) in [(true, Status::Met), (false, Status::Missed)] {
+        let result = result(&judged(aborting(is_random, 20, 7.0), aborting(is_random, 45, 7.1)));
+        assert_eq!(result.status, expected, "{result}");
+    }
+}
+
+#[test]
 fn too_few_seeds_leave_a_doubt_only_about_a_figure_that_rose() {
     for (p50_ms, expected) in [(7.0, Status::Met), (2.0, Status::Met), (900.0, Status::NotChecked)] {
         let figures = edited("/topics/orders/publish/p50_ms", p50_ms.into());

@@ -26,6 +26,9 @@ pub(super) fn add_figures(outcome: &mut Outcome, series: &Series, scenario: &Sce
             .inputs
             .insert(consumers.name.clone(), [consumers.topic.clone()].into());
     }
+    let of_producers = scenario.producers.iter().map(|producers| &producers.transactions);
+    let mut transactions = of_producers.chain(scenario.workers.iter().map(|workers| &workers.transactions));
+    figures.aborts_at_random = transactions.any(|spec| spec.as_ref().is_some_and(|spec| spec.abort_rate > 0.0));
     figures.has_ambiguous_calls = scenario
         .services
         .iter()
