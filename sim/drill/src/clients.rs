@@ -47,12 +47,15 @@ impl<T: ClientConfig> Reconfiguration<T> {
         let change = changed(config)?;
         let assignments = change.settings.iter().map(|(name, value)| assignment(name, value));
         let text = Vec::from_iter(assignments).join(", ");
-        let settings = Vec::from_iter(
-            change
-                .settings
-                .iter()
-                .map(|(name, value)| Setting::new(name, "", plain(value))),
-        );
+        let undo = libraries::change(&change.config, config).map_or_else(Vec::new, |undo| undo.settings);
+        let settings = Vec::from_iter(change.settings.iter().map(|(name, to)| {
+            let present = undo.iter().find(|(other, from)| other == name && from != to);
+            Setting::new(
+                name,
+                present.map(|(_, from)| plain(from)).unwrap_or_default(),
+                plain(to),
+            )
+        }));
         let edit = Rc::new(move |config: &mut T| {
             if let Some(change) = changed(config) {
                 *config = change.config;

@@ -1,6 +1,7 @@
 //! What an operator does to a running cluster. A cure is a list of these.
 
 use serde::{Deserialize, Serialize};
+use sim_history::units::duration;
 
 /// The variants are declared in the order in which they are safe to apply.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -51,7 +52,7 @@ pub enum Operation {
         service: String,
         library: String,
         change: String,
-        /// The same, if it takes nothing but settings. Their `from` is empty.
+        /// The settings of `change`, if it takes nothing else.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         settings: Vec<Setting>,
         /// How many members the service gets, if that is the change.
@@ -109,6 +110,25 @@ impl Operation {
         }
     }
 
+    /// Whether this operation moves each setting of `other` at least as far, and so makes `other` needless.
+    pub(crate) fn supersedes(&self, other: &Operation) -> bool {
+        let (Some((owner, settings)), Some((other_owner, wanted))) = (self.settings(), other.settings()) else {
+            return false;
+        };
+        let is_reached = |wanted| settings.iter().any(|setting| setting.reaches(wanted));
+        (self.stage(), owner) == (other.stage(), other_owner) && !wanted.is_empty() && wanted.iter().all(is_reached)
+    }
+
+    /// The topic or service whose settings it changes, and those settings.
+    fn settings(&self) -> Option<(&str, &[Setting])> {
+        match self {
+            Operation::AlterTopic { topic, settings } => Some((topic, settings)),
+            Operation::ConfigureNodes { settings } => Some(("", settings)),
+            Operation::Deploy { service, settings, .. } => Some((service, settings)),
+            _ => None,
+        }
+    }
+
     /// No operation is safe before those of a lower stage have finished.
     pub fn stage(&self) -> u8 {
         match self {
@@ -132,5 +152,13 @@ impl Setting {
             from: from.to_string(),
             to: to.to_string(),
         }
+    }
+
+    /// Whether the value that `wanted` asks for lies on the way from this setting's present value to its new one.
+    fn reaches(&self, wanted: &Setting) -> bool {
+        let amount = |text: &str| text.parse().ok().or_else(|| Some(duration(text).ok()?.as_millis()));
+        let amounts = [&self.from, &wanted.to, &self.to].map(|text| amount(text));
+        let is_on_the_way = !amounts.contains(&None) && (amounts.is_sorted() || amounts.iter().rev().is_sorted());
+        self.name == wanted.name && (self.to == wanted.to || is_on_the_way)
     }
 }

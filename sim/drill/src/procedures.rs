@@ -106,6 +106,13 @@ impl Results {
         for procedure in &mut procedures {
             procedure.operations.sort();
             procedure.operations.dedup();
+            // One cell may need only a timeout's default, and another a shorter value to meet its bound.
+            let all = procedure.operations.clone();
+            let is_needless = |weak: &Operation| {
+                all.iter()
+                    .any(|other| other.supersedes(weak) && !weak.supersedes(other))
+            };
+            procedure.operations.retain(|operation| !is_needless(operation));
             if procedure.is_severe {
                 procedure.operations.retain(|operation| !for_single.contains(operation));
             } else {
@@ -204,4 +211,53 @@ pub(crate) fn companions<'a>(cell: &'a Cell, weakness: &str) -> BTreeSet<&'a str
         .iter()
         .filter(|cause| cause.text != weakness && cause.cure.is_some());
     others.map(|cause| cause.text.as_str()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use broker_core::config::{ConsumerConfig, Library};
+
+    use super::*;
+    use crate::clients::Reconfiguration;
+    use crate::cure::Cure;
+    use sim_scenario::toml_file::libraries::with_defaults;
+
+    /// The deployments that remain of the cures, each of which shortens a service's session timeout from 200 s.
+    fn merged(library: Library, cures: &[(&str, u64)]) -> Vec<String> {
+        let mut config = with_defaults(&ConsumerConfig::default(), library);
+        config.session_timeout_ms = 200_000;
+        let mut results = Results::default();
+        for &(service, timeout) in cures {
+            let change = Reconfiguration::of(&config, move |config| config.session_timeout_ms = timeout).unwrap();
+            let cure = Cure::cause("session.timeout.ms", "slow failover").by_consumers(service, change);
+            results.add_procedures(vec![Procedure {
+                operations: Vec::from_iter(cure.steps.into_iter().map(|step| step.operation)),
+                ..Procedure::default()
+            }]);
+        }
+        let deployments = results.procedures[0]
+            .operations
+            .iter()
+            .map(|operation| match operation {
+                Operation::Deploy { service, change, .. } => format!("{service}: {change}"),
+                other => panic!("{other:?}"),
+            });
+        deployments.collect()
+    }
+
+    #[test]
+    fn the_stronger_of_two_cures_of_one_setting_prevails() {
+        for cures in [[("a", 100_000), ("a", 20_000)], [("a", 20_000), ("a", 100_000)]] {
+            assert_eq!(merged(Library::Java, &cures), ["a: session.timeout.ms=20000"]);
+            assert_eq!(merged(Library::FranzGo, &cures), ["a: SessionTimeout=20s"]);
+        }
+    }
+
+    #[test]
+    fn each_service_keeps_its_own_cure() {
+        assert_eq!(
+            merged(Library::Java, &[("a", 100_000), ("b", 20_000)]),
+            ["a: session.timeout.ms=100000", "b: session.timeout.ms=20000"]
+        );
+    }
 }
