@@ -82,7 +82,7 @@ def test_only_failed_tests_keep_their_files(python: Project) -> None:
 @WHEEL
 @pytest.mark.skipif(sys.platform != "linux", reason="there is no virtual time")
 def test_pytest_in_virtual_time(python):
-    command = "trial exec cluster.toml --virtual-time --no-plots --json --out virtual -- pytest"
+    command = "trial exec cluster.toml --virtual-time --no-strict --no-plots --json --out virtual -- pytest"
     result = json.loads(python.run(command, "test_orders.py", "test_faults.py"))
     assert (result["verdict"], result["records_acked"]) == ("pass", 2)
     assert result["faults_fired"] > 1
@@ -162,7 +162,7 @@ def test_npm(tmp_path):
     project.run("npm install --save-dev --ignore-scripts --no-audit", package("*.tgz"))
     flags = "--allowJs --checkJs --noEmit --strict --skipLibCheck --module nodenext --types node"
     project.run(f"tsc {flags} orders.test.mjs cluster.test.mjs released.mts")
-    assert "# pass 5" in project.run("node --test --test-reporter tap")
+    assert "# pass 6" in project.run("node --test --test-reporter tap")
     assert len(project.kept()) == 2
     command = "node_modules/.bin/trial-kafka exec cluster.toml --no-plots --json -- node orders.test.mjs"
     result = json.loads(project.run(command))

@@ -28,6 +28,9 @@ impl SummaryRow {
             all.set(verdict.requirement());
         }
         self.add_from_coverage(&mut all);
+        if let Some(demands) = &self.demands {
+            all.accept(&demands.accepted);
+        }
         all
     }
 
@@ -39,6 +42,7 @@ impl SummaryRow {
             && self.derived.is_none()
             && let Some(reason) = self.coverage.faults()
         {
+            let reason = format!("{reason}; change its target, or cause the traffic that it needs");
             all.set(Requirement::open(Kind::Fault, "plan").idle(reason));
         }
         if lacks(&[Kind::Forbid, Kind::AtMost]) && !self.coverage.unenforced.is_empty() {

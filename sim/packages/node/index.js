@@ -55,7 +55,9 @@ async function startCluster(options = {}) {
   async function close() {
     const verdict = await stop();
     if (verdict && !verdict.ok) {
-      throw new Error(`Trial's verdict: ${verdict.result.verdict ?? "error"}\n${verdict.text}`);
+      // A trial that passed its checks fails a test if a requirement was not checked.
+      const word = verdict.result.as_expected ? "inconclusive" : (verdict.result.verdict ?? "error");
+      throw new Error(`Trial's verdict: ${word}\n${verdict.text}`);
     }
     await server?.removeFiles();
   }

@@ -392,8 +392,10 @@ fn faults_that_never_fired_are_reported(place: &Place) {
         warnings,
         [
             "warning: half: no fault took effect in 2 of 3 trials",
-            "not checked: lazy: fault plan: none of 6 planned faults ever took effect",
-            "not checked: tired: fault plan: took effect in no trial: fault 1"
+            "not checked: lazy: fault plan: none of 6 planned faults ever took effect; change its target, or cause the \
+             traffic that it needs",
+            "not checked: tired: fault plan: took effect in no trial: fault 1; change its target, or cause the traffic \
+             that it needs"
         ]
     );
 }

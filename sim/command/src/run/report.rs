@@ -127,7 +127,12 @@ impl Run<'_> {
                 .assumptions()
                 .for_each(|note| voice.remark(terminal(note)));
         }
-        say_not_checked(&Listing::of(self.notes[0].doubts.clone()), voice);
+        // The trial's own doubts are among its results, and a baseline's in the comparison.
+        let mut others = summary.row.requirements();
+        others.retain(|one| {
+            one.kind != Kind::Baseline && outcome.details.requirements.get(one.kind, &one.name).is_none()
+        });
+        say_not_checked(&Listing::of(others), voice);
         if let Some(comparison) = &publish.comparison {
             voice.say(comparison.text());
         }

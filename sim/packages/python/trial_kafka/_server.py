@@ -33,7 +33,9 @@ class Verdict:
 
 
 def failure_message(verdict: Verdict) -> str:
-    return f"Trial's verdict: {verdict.result.get('verdict', 'error')}\n{verdict.text}"
+    # A trial that passed its checks fails a test if a requirement was not checked.
+    word = "inconclusive" if verdict.result.get("as_expected") else verdict.result.get("verdict", "error")
+    return f"Trial's verdict: {word}\n{verdict.text}"
 
 
 class Server:

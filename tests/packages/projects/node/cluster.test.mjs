@@ -5,7 +5,7 @@ import { Kafka } from "kafkajs";
 import { startCluster, withCluster } from "trial-kafka";
 
 test("faults begin and end", () =>
-  withCluster({ args: ["--seed", "7"] }, async (kafka) => {
+  withCluster({ args: ["--seed", "7", "--no-strict"] }, async (kafka) => {
     const active = async () => (await kafka.state()).faults.filter((fault) => fault.active).length;
     assert.equal(kafka.environment.TRIAL_SEED, "7");
     await kafka.dropResponses("Produce");
@@ -22,6 +22,11 @@ test("faults begin and end", () =>
     assert.ok(existsSync(String(verdict.report)));
     await assert.rejects(kafka.state(), /has stopped/);
   }));
+
+test("a fault without effect fails the test, which says what to change", async () => {
+  const idle = withCluster({}, (kafka) => kafka.dropResponses("Produce"));
+  await assert.rejects(idle, /Trial's verdict: inconclusive\n.*not checked: fault plan: .*change its target/s);
+});
 
 test("a violation fails the test", async () => {
   const lose = withCluster({ scenario: "fragile.toml" }, async (kafka) => {

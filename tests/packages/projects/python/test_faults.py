@@ -4,6 +4,9 @@ import pytest
 
 from trial_kafka import TrialError
 
+# These tests send no records, so their faults need not have an effect.
+pytestmark = pytest.mark.trial(args=["--no-strict"])
+
 
 def active(kafka):
     return [fault["name"] for fault in kafka.state()["faults"] if fault["active"]]

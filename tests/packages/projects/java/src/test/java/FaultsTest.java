@@ -14,7 +14,7 @@ import trial.junit.TrialExtension;
 
 class FaultsTest {
     @RegisterExtension
-    static final TrialExtension kafka = new TrialExtension("--seed", "7");
+    static final TrialExtension kafka = new TrialExtension("--seed", "7", "--no-strict");
 
     @RepeatedTest(2)
     void faultsEndWhenClosedOrWithTheirTest() {

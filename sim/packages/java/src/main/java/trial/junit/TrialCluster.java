@@ -125,7 +125,9 @@ public class TrialCluster implements AutoCloseable {
             return;
         }
         if (!verdict.ok()) {
-            Object word = verdict.result().getOrDefault("verdict", "error");
+            // A trial that passed its checks fails a test if a requirement was not checked.
+            boolean hasPassed = Boolean.TRUE.equals(verdict.result().get("as_expected"));
+            Object word = hasPassed ? "inconclusive" : verdict.result().getOrDefault("verdict", "error");
             throw new AssertionError("Trial's verdict: " + word + "\n" + verdict.text());
         }
         if (hasTestFailed) {
