@@ -417,7 +417,7 @@ describe("other trials", () => {
   test("a trial of an earlier release has its verdict and its charts", () => {
     const folder = scratch("released");
     fs.copyFileSync(path.join(ROOT, "tests/suites/released/data/record-lossy.json"), path.join(folder, "record.json"));
-    trial(0, "report", folder);
+    trial(1, "report", folder);
     return visit(browser, findReport(folder), async (page) => {
       assert.match(await text(page, "#verdict"), /an acked write was never committed/i);
       assert.match(await text(page, "#timeline"), /Throughput.*Faults/s);
@@ -586,7 +586,7 @@ describe("a finding about real programs", { skip: process.platform !== "linux" |
         key === "figure" ? undefined : value,
       ),
     );
-    trial(0, "report", folder);
+    trial(1, "report", folder);
     return visit(browser, findReport(folder), async (page) =>
       assert.match(await text(page, ".witness-list"), /shop\/1 sent GET \/stock to api\/1/),
     );
