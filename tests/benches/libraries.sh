@@ -9,5 +9,5 @@ cd "$(dirname "$0")/../interop/libraries"
 status=0
 ./run settings --fresh || status=1
 ./run compare --fresh || status=1
-./run draw "${1:-22000..22100}" --fresh || status=1
+./run draw "${1:-41000..41100}" --fresh || status=1
 exit $status

@@ -36,7 +36,7 @@ pub(super) struct Metadata {
     /// It is asked for after a random part of `max_age`, and never sooner.
     pub is_polled: bool,
     /// A topic that returns with another id counts as missing from then on.
-    pub keeps_ids: bool,
+    pub hides_replaced: bool,
     /// A topic that has existed and is missing is no reason to ask again.
     pub forgets_deleted: bool,
     stale: bool,
@@ -76,7 +76,7 @@ struct Wanted {
     is_answered: bool,
     /// The id that it had first.
     first_id: Option<TopicId>,
-    /// A broker has described it with another id, and the client keeps ids.
+    /// A broker has described it with another id.
     is_replaced: bool,
 }
 
@@ -131,7 +131,7 @@ impl Metadata {
             max_age,
             backoff,
             is_polled: false,
-            keeps_ids: false,
+            hides_replaced: false,
             forgets_deleted: false,
             stale: false,
             is_asked: false,
@@ -245,7 +245,7 @@ impl Metadata {
         self.topics.get(name)?.topic
     }
 
-    /// The id that the client keeps for a topic, if the topic has been recreated with another.
+    /// The id that a topic had first, if it has been recreated with another.
     pub fn replaced_id(&self, name: &TopicName) -> Option<TopicId> {
         self.topics.get(name).filter(|wanted| wanted.is_replaced)?.first_id
     }
@@ -453,8 +453,8 @@ impl Metadata {
             self.stale |= !is_refused(&answer) && wanted.is_awaited(self.forgets_deleted);
             return self.set_topic(&answer.name, None);
         };
-        wanted.is_replaced |= *wanted.first_id.get_or_insert(id) != id && self.keeps_ids;
-        if wanted.is_replaced {
+        wanted.is_replaced |= *wanted.first_id.get_or_insert(id) != id;
+        if wanted.is_replaced && self.hides_replaced {
             return self.set_topic(&answer.name, None);
         }
         let partitions = answer.partitions.len() as u32;

@@ -67,6 +67,8 @@ behaviours! {
     AsksWhileLeaderIsDown in Librdkafka;
     /// A producer has one batch of a partition in flight, however many requests it allows.
     OneBatchInFlight in Sarama;
+    /// An idempotent producer has one batch of a partition in flight, however many requests it allows.
+    OneIdempotentBatchInFlight in KafkaPython;
     /// A producer finishes a partition's batch, with all its retries, before it tries the next.
     SerialBatches in KafkaGo | Aiokafka;
     /// A producer retries batches in their original order, also without idempotence.
@@ -137,12 +139,18 @@ behaviours! {
     /// A producer does not ask the brokers to create a topic that is missing.
     CreatesNoTopics in FranzGo | KafkaGo;
     /// A client never takes the new id of a recreated topic. Until it restarts, its sends fail and it reads nothing there.
+    /// A consumer still commits its old positions, under the topic's name.
     KeepsTopicIds in FranzGo;
     /// A consumer whose group has rebalanced without a deleted topic finds it again only at its next periodic refresh.
     ForgetsDeletedTopics in Aiokafka;
     /// A consumer does not ask a new leader whether the log was truncated (KIP-320). It keeps its position unless that is
     /// out of range, and so skips the records that took the offsets of lost ones.
     MissesTruncation in Sarama | KafkaGo | KafkaJs | KafkaPython2 | Aiokafka;
+    /// A consumer does not check a committed offset for truncation, so after a rebalance it can skip the records that took
+    /// the offsets of lost ones.
+    TrustsCommittedOffsets in Librdkafka;
+    /// A member that closes while it knows no coordinator neither commits nor leaves, so the group waits for its session.
+    ClosesWithoutCoordinator in Aiokafka;
 
     @errors {
         /// A producer uses up an attempt when it cannot connect to a leader, or knows none.

@@ -137,6 +137,8 @@ reactions! {
     RefreshIfRetried,
     /// It gives the commit up.
     GiveUp,
+    /// It pauses all its fetches, for a backoff that doubles with each failed attempt.
+    PauseFetches,
 }
 
 /// A row of the table of errors.
@@ -209,6 +211,7 @@ errors! {
     Fetch: Error(NotLeaderOrFollower) | Error(FencedLeaderEpoch)
         => RefreshMetadata in Java2 | KafkaJs | KafkaPython2 | Aiokafka;
     Fetch: Disconnected | TimedOut => AskFirstBroker in KafkaGo;
+    Fetch: Disconnected => PauseFetches in KafkaJs;
     Fetch: Idle => KeepMetadata in FranzGo;
     Fetch: Unused => KeepMetadata in KafkaJs;
 

@@ -133,8 +133,9 @@ pub(crate) fn patience(config: &ProducerConfig) -> Duration {
 /// The age before which a batch with retries left does not fail with this error.
 pub(crate) fn shortest_delivery(config: &ProducerConfig, error: ErrorCode) -> Duration {
     match (config.trial_client, error) {
-        // The batches of a partition fail together, and kafka-go does not wait for a leader.
-        (Library::FranzGo, _) | (Library::KafkaGo, ErrorCode::LeaderNotAvailable) => Duration::ZERO,
+        (library, _) if gives_up_on_unknown_topic(library, error) => Duration::ZERO,
+        // kafka-go does not wait for a leader.
+        (Library::KafkaGo, ErrorCode::LeaderNotAvailable) => Duration::ZERO,
         // sarama has its own, short retries for finding a leader.
         (Library::Sarama, ErrorCode::LeaderNotAvailable) => Duration::from_millis(750),
         (Library::Aiokafka, ErrorCode::LeaderNotAvailable) => millis(config.request_timeout_ms),

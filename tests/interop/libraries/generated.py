@@ -13,6 +13,8 @@ from programs import PROGRAMS
 from situations import as_toml, inline
 
 SEEDS = range(3)
+FURTHER_SEEDS = range(3, 20)
+"""A real producer sends at even intervals, so all its seeds may hit a moment that few seeds of the model do."""
 
 
 @dataclass(frozen=True)
@@ -22,6 +24,8 @@ class Comparison:
     simulated: list[Outcome]
     """Empty if the model gave a false alarm or no result."""
     failure: str = ""
+    further: tuple[Outcome, ...] = ()
+    """More seeds of the model, if the first ones lack a grave harm that may only be rare."""
 
     @property
     def has_same_kinds(self) -> bool:
@@ -37,7 +41,7 @@ class Comparison:
 
         A lost log costs both sides records, so a loss in the model must not stand in for the library's failed sends.
         """
-        library, simulated = set(kinds(self.library)), set(kinds(self.simulated))
+        library, simulated = set(kinds(self.library)), set(kinds([*self.simulated, *self.further]))
         graves = ({"lost", "stalled"}, {"failed", "stalled"} if self.is_of_producer else set())
         return bool(self.simulated) and any(grave & library and not grave & simulated for grave in graves)
 
@@ -67,7 +71,10 @@ def real_outcomes(cell: Drawn, folder: Path, is_fresh: bool) -> list[Outcome]:
 def compared(cell: Drawn, folder: Path, is_fresh: bool) -> Comparison:
     library = real_outcomes(cell, folder, is_fresh)
     try:
-        return Comparison(not cell.tests_consumer, library, model.run(cell, folder / f"model/{cell}", SEEDS))
+        result = Comparison(not cell.tests_consumer, library, model.run(cell, folder / f"model/{cell}", SEEDS))
+        if result.hides_harm:
+            return replace(result, further=tuple(model.run(cell, folder / f"further/{cell}", FURTHER_SEEDS)))
+        return result
     except model.NoResult as error:
         return Comparison(not cell.tests_consumer, library, [], str(error))
 

@@ -1,6 +1,7 @@
 """Runs a cell with the library's model, and reads Trial's counts."""
 
 import csv
+import re
 import shutil
 import subprocess
 from dataclasses import replace
@@ -32,7 +33,7 @@ def run(cell: Cell, folder: Path, seeds: range = SEEDS) -> list[Outcome]:
         if trial["events"] >= EVENTS:
             raise NoResult(f"seed {trial['seed']} of {cell} does not end: see {folder}")
     if cell.tests_consumer:
-        return [consumer_outcome(trial) for trial in trials]
+        return [consumer_outcome(trial, folder) for trial in trials]
     outcomes = [producer_outcome(trial, "transactions" in cell.scenario["producers"][0]) for trial in trials]
     if cell.situation != "drawn":
         return outcomes
@@ -40,12 +41,25 @@ def run(cell: Cell, folder: Path, seeds: range = SEEDS) -> list[Outcome]:
     return [replace(outcome, wait=wait_since_due(folder, seed)) for seed, outcome in zip(seeds, outcomes, strict=True)]
 
 
-def wait_since_due(folder: Path, seed: int) -> float:
+def replay(folder: Path, seed: int, *flags: str) -> tuple[str, list[dict[str, str]]]:
+    """What a trial prints, and its records."""
     path = folder / f"records-{seed}.csv"
-    command = [TRIAL, "replay", str(folder / "scenario.toml"), "--seed", str(seed), "--records", str(path)]
-    subprocess.run(command, capture_output=True, check=False)
-    rows = csv.DictReader(path.read_text().splitlines())
+    command = [TRIAL, "replay", str(folder / "scenario.toml"), "--seed", str(seed), "--records", str(path), *flags]
+    printed = subprocess.run(command, capture_output=True, check=False, text=True).stdout
+    return printed, list(csv.DictReader(path.read_text().splitlines()))
+
+
+def wait_since_due(folder: Path, seed: int) -> float:
+    _, rows = replay(folder, seed)
     return max((float(row["acknowledged"]) - float(row["due"]) for row in rows if row["acknowledged"]), default=0)
+
+
+def remaining_below_commits(folder: Path, seed: int) -> int:
+    """The records that Trial counts as remaining although the group has committed past them. The real side loses them."""
+    trace, rows = replay(folder, seed, "--follow", "billing")
+    accepted = "\n".join(line for line in trace.splitlines() if "accepted an OffsetCommit" in line)
+    committed = dict(re.findall(r"orders/(\d+) at (\d+)", accepted))
+    return sum(row["fate"] == "remaining" and int(row["offset"]) < int(committed.get(row["partition"], 0)) for row in rows)
 
 
 def with_model(cell: Cell) -> Table:
@@ -64,7 +78,6 @@ def with_model(cell: Cell) -> Table:
             workers["commit"] = config.pop("commit")
         config["auto.offset.reset"] = config.pop("reset", "earliest")
         workers["consumer"] = config
-        scenario["measures"] = [{"that": "lag(billing)", "at": scenario["duration"]}]
         if any("slow_program" in fault for fault in scenario["faults"]):
             # The hang outlasts the heal.
             scenario["allow"] = ["unstable-group", "never-caught-up"]
@@ -100,19 +113,18 @@ def producer_outcome(trial: Table, is_transactional: bool) -> Outcome:
     )
 
 
-def consumer_outcome(trial: Table) -> Outcome:
+def consumer_outcome(trial: Table, folder: Path) -> Outcome:
     group = trial["record_counts"]["groups"]["billing"]
-    # Trial counts the record of a hung worker as remaining, even if the group has committed past it.
-    (lag,) = trial["figures"][0]["measures"].values()
-    stalled = min(number(group["remaining"]), round(lag["value"]))
+    remaining = number(group["remaining"])
+    passed = remaining_below_commits(folder, trial["seed"]) if remaining else 0
     # The real side cannot tell what a deleted topic had.
     deleted = group.get("causes", {}).get("skipped", {}).get("topic_deleted", 0)
     return Outcome(
         records=number(trial["record_counts"]["topics"]["orders"]["acknowledged"]),
-        lost=number(group["skipped"] or 0) - deleted + number(group["remaining"]) - stalled,
+        lost=number(group["skipped"] or 0) - deleted + passed,
         duplicated=number(group["repeated"]),
         out_of_order=number(group["out_of_order"]),
         failed=0,
-        stalled=stalled,
+        stalled=remaining - passed,
         wait=trial["latencies"]["processed"]["max_ms"] / 1000,
     )

@@ -23,6 +23,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     settings_load_as_people_write_them,
     a_drill_and_a_run_without_limits_name_an_option_that_the_model_lacks,
     a_limit_is_not_checked_where_the_library_does_more_of_that_harm,
+    librdkafka_may_duplicate_records_once_a_send_has_timed_out,
+    franz_go_fails_its_sends_to_a_recreated_topic_without_waiting,
 ];
 
 fn run(place: &Place, scenario: &str, library: &str, flags: &str) -> Said {
@@ -337,4 +339,25 @@ fn a_limit_is_not_checked_where_the_library_does_more_of_that_harm(place: &Place
             .ended(2)
             .prints("unlike its model");
     }
+}
+
+fn librdkafka_may_duplicate_records_once_a_send_has_timed_out(place: &Place) {
+    let scenario = FROZEN_LEADER.replace(r#"forbid = ["failed"]"#, "at_most = { duplicated = 1000 }");
+    run(place, &scenario, "librdkafka", "--seed 0")
+        .ended(2)
+        .prints("sends the rest of a batch again");
+    run(place, &scenario.replace("= 2000", "= 20000"), "librdkafka", "--seed 0").ended(0);
+}
+
+fn franz_go_fails_its_sends_to_a_recreated_topic_without_waiting(place: &Place) {
+    let scenario = FROZEN_LEADER
+        .replace(r#"pause = "leader of orders/0""#, r#"delete_topic = "orders""#)
+        .replace(r#", "delivery.timeout.ms" = 2000"#, "");
+    let trial = run(place, &scenario, "franz-go", "--seed 0 --json")
+        .ended(1)
+        .json()
+        .remove(0);
+    let causes = &trial["record_counts"]["topics"]["orders"]["causes"]["failed"];
+    assert!(causes["not_retriable"].as_u64() > Some(50), "{causes}");
+    assert!(causes["send_timeout"].is_null(), "{causes}");
 }

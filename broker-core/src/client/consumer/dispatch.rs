@@ -14,6 +14,9 @@ use super::fetcher::Fetched;
 use super::offset_fetcher;
 use super::{Consumer, ConsumerNotice};
 
+/// KafkaJS pauses five times before it restarts its consumer. The model keeps to the last of those pauses.
+const PAUSE_DOUBLINGS: u32 = 4;
+
 impl Consumer {
     /// Closes the connections that were given up, and those whose oldest request has waited for too long.
     pub(super) fn close_connections(&mut self, now: Instant) {
@@ -35,6 +38,12 @@ impl Consumer {
             self.step(now, |session, step| session.coordinator_lost(step, node, failure));
         }
         if let (node, Channel::Client) = lost.peer {
+            if self.on_fetch(Failure::of_connection(lost.error)) == Some(Reaction::PauseFetches)
+                && !lost.is_idle
+                && !self.is_unused(&lost)
+            {
+                self.pause_fetches(now);
+            }
             self.read_replica_lost(node);
             if lost.error == ErrorCode::NetworkException && !lost.is_idle {
                 self.metadata.skip_broker(node);
@@ -47,6 +56,15 @@ impl Consumer {
         }
         for asked in lost.requests {
             self.replied(now, asked, Reply::Lost(lost.error));
+        }
+    }
+
+    /// Pauses all fetches for the next backoff, unless they are paused already.
+    fn pause_fetches(&mut self, now: Instant) {
+        if self.fetches_paused_until <= now {
+            let doublings = self.fetch_pauses.min(PAUSE_DOUBLINGS);
+            self.fetches_paused_until = now + self.retry_backoff.after(doublings, &mut self.rng);
+            self.fetch_pauses = doublings + 1;
         }
     }
 
@@ -121,10 +139,13 @@ impl Consumer {
                 topic: topic.id,
                 partition: partition.partition,
             };
+            let is_readable = !self.config.trial_client.has(Behaviour::KeepsTopicIds)
+                || self.metadata.replaced_id(&partition.topic).is_none();
             if partition.id() != Some(id) {
                 self.identify(now, place, id);
             }
-            self.assigned.follow(place, self.metadata.leader(id));
+            self.assigned
+                .follow(place, self.metadata.leader(id).filter(|_| is_readable));
         }
         self.session.follow_metadata(&self.metadata);
     }
@@ -161,6 +182,11 @@ impl Consumer {
         let reaction = self.on_fetch(Failure::Error(answer.error));
         if reaction == Some(Reaction::RefreshMetadata) {
             self.metadata.request_update();
+        }
+        // A leader that has only just returned refuses the first fetch, which fails that attempt too.
+        if !answer.error.is_ok() && self.fetch_pauses > 0 {
+            self.pause_fetches(now);
+            self.fetch_pauses = 0;
         }
         if reaction == Some(Reaction::BackOff) {
             self.metadata.postpone(now + self.retry_backoff.initial);

@@ -78,6 +78,10 @@ pub struct Consumer {
     /// See [`Consumer::unread_partitions`].
     unread: BTreeSet<(TopicName, PartitionIndex)>,
     fetcher: Fetcher,
+    /// No fetch is sent before, in a library that pauses them all when one fails.
+    fetches_paused_until: Instant,
+    /// How many such pauses there have been since a leader was lost.
+    fetch_pauses: u32,
     notices: VecDeque<ConsumerNotice>,
     session: Session,
     /// The application is in the call of a poll.
@@ -108,7 +112,6 @@ impl Consumer {
         if config.trial_client.on(Exchange::Fetch, Failure::TimedOut) == Some(Reaction::AskFirstBroker) {
             metadata.ask_in_order();
         }
-        metadata.keeps_ids = config.trial_client.has(Behaviour::KeepsTopicIds);
         metadata.forgets_deleted = config.trial_client.has(Behaviour::ForgetsDeletedTopics);
         let mut assigned = Assignment::default();
         assigned.skips_validation = config.trial_client.has(Behaviour::MissesTruncation);
@@ -129,6 +132,8 @@ impl Consumer {
             assigned,
             unread: BTreeSet::new(),
             fetcher: Fetcher::default(),
+            fetches_paused_until: Instant(0),
+            fetch_pauses: 0,
             notices: VecDeque::new(),
             session,
             is_polling: false,

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::client::network::Reply;
-use crate::config::{Exchange, GroupProtocol};
+use crate::config::{Behaviour, Exchange, GroupProtocol};
 use crate::machine::Instant;
 use crate::protocol::{ErrorCode, OffsetAndMetadata, OffsetFetchRequest, Response};
 use crate::sorted::SortedMap;
@@ -67,8 +67,10 @@ impl Consumer {
             // A transaction has yet to commit or abort offsets of some partition (KIP-447): all are asked for again.
             Reply::Answer(Response::OffsetFetch(answer)) if !answer.unstable.is_empty() => {}
             Reply::Answer(Response::OffsetFetch(answer)) if answer.error.is_ok() => {
+                let ignores_epochs =
+                    self.assigned.skips_validation || self.config.trial_client.has(Behaviour::TrustsCommittedOffsets);
                 for (id, mut stored) in answer.partitions {
-                    if let Some(stored) = stored.as_mut().filter(|_| self.assigned.skips_validation) {
+                    if let Some(stored) = stored.as_mut().filter(|_| ignores_epochs) {
                         stored.leader_epoch = None;
                     }
                     // A leader from before the offset's epoch would take the offset for truncated.

@@ -91,6 +91,7 @@ impl Consumer {
             let Some(ready_at) = self.network.ready_at(to) else {
                 continue;
             };
+            let ready_at = ready_at.max(self.fetches_paused_until);
             if ready_at > now {
                 self.wake = earliest([self.wake, Some(ready_at)]);
             } else if self.network.ready(&mut context!(self, now), to) {

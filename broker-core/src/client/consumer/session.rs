@@ -178,7 +178,13 @@ impl Session {
         let (Closing::Releasing(until) | Closing::Leaving(until)) = self.closing else {
             return;
         };
-        if until <= step.now {
+        let gives_up = step.config.trial_client.has(Behaviour::ClosesWithoutCoordinator);
+        let deadline = if gives_up && self.coordinator.node().is_none() {
+            step.now
+        } else {
+            until
+        };
+        if deadline <= step.now {
             return self.closed(step);
         }
         step.wake_at(until);

@@ -212,7 +212,7 @@ impl Producer {
         let max_age = millis(config.metadata_max_age_ms);
         let creates_topics = !config.trial_client.has(Behaviour::CreatesNoTopics);
         let mut metadata = Metadata::new(&mut out, bootstrap, max_age, metadata_backoff, creates_topics);
-        metadata.keeps_ids = config.trial_client.has(Behaviour::KeepsTopicIds);
+        metadata.hides_replaced = config.trial_client.has(Behaviour::KeepsTopicIds);
         if config.trial_client.has(Behaviour::PollsMetadata) && transactions.is_none() {
             network.lookups = Channel::Coordinator;
             metadata.is_polled = true;

@@ -60,7 +60,8 @@ impl Rules {
             delivery_timeout: millis(delivery_timeout_ms),
             max_request_size: u64::from(config.max_request_size),
             one_in_flight: config.max_in_flight_requests_per_connection <= 1
-                || library.has(Behaviour::OneBatchInFlight),
+                || library.has(Behaviour::OneBatchInFlight)
+                || idempotent && library.has(Behaviour::OneIdempotentBatchInFlight),
             idempotent,
             retry_order,
             compressor: Compressor::new(config.compression_type, Codecs::NONE),

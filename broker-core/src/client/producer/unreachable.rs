@@ -130,7 +130,8 @@ impl Producer {
 
     /// Fails all records for a topic that was recreated, if the library keeps the id of the deleted one.
     pub(super) fn fail_if_replaced(&mut self, now: Instant, topic: usize) {
-        let Some(deleted) = self.metadata.replaced_id(self.topics.name(topic)) else {
+        let replaced = self.metadata.replaced_id(self.topics.name(topic));
+        let Some(deleted) = replaced.filter(|_| self.metadata.hides_replaced) else {
             return;
         };
         let error = ErrorCode::UnknownTopicId;

@@ -43,15 +43,17 @@ impl Failures {
         let Some(send) = model.sends.find(uid).filter(|_| !model.contract.is_from_wire) else {
             return;
         };
+        let library = model.sends.library_of(node);
+        let keeps_topic_id = error == ErrorCode::UnknownTopicId && Habit::KeepsTopicIds.is_of(library);
         let cause = match partition {
             None if error == ErrorCode::UnknownServerError => Cause::ProducerStopped,
-            _ if !is_retriable(error) => Cause::NotRetriable,
+            _ if !is_retriable(error) || keeps_topic_id => Cause::NotRetriable,
             // A record for which there is no room enters the history at the moment it fails.
             None if error == ErrorCode::RequestTimedOut && send.invoked.time == at.time => Cause::QueueFull,
             Some(partition) if self.exhausted.contains(&(node, partition)) => Cause::OutOfRetries,
-            _ if model.sends.library_of(node) == Library::Sarama => Cause::NoLeader,
-            _ if Habit::HasNoDeliveryTimeout.is_of(model.sends.library_of(node)) => Cause::OutOfRetries,
-            _ if gives_up_on_unknown_topic(model.sends.library_of(node), error) => Cause::OutOfRetries,
+            _ if library == Library::Sarama => Cause::NoLeader,
+            _ if Habit::HasNoDeliveryTimeout.is_of(library) => Cause::OutOfRetries,
+            _ if gives_up_on_unknown_topic(library, error) => Cause::OutOfRetries,
             _ => Cause::SendTimeout,
         };
         self.causes.entry(uid).or_insert(cause);

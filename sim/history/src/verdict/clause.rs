@@ -272,7 +272,7 @@ clauses! {
         "too little lag: a group that is scaled to zero returns only for more";
     PermanentGap = "permanent-gap", [L5]:
         "permanent gap: the leader lacks an earlier batch of this producer, and the library fails its sends until the application creates a new one";
-    KeptTopicId = "kept-topic-id", [L5, L7, L8]:
+    KeptTopicId = "kept-topic-id", [L5, L8, StalledConsumer]:
         "kept topic id: the library does not use a recreated topic until the application purges it or creates a new client";
     UnvalidatedPosition = "unvalidated-position", [UndetectedTruncation]:
         "unvalidated position: the library does not ask a new leader where the log was truncated";

@@ -17,7 +17,7 @@ use crate::model::{Harm, Model, Partition, Scene};
 
 use crate::liveness::outages::held_up_by;
 use crate::rule::{Rule, Tier};
-use crate::verdict::{Check, Ruling};
+use crate::verdict::{Check, Clause, Ruling};
 
 #[derive(Default)]
 pub(crate) struct ClientStalls {
@@ -81,7 +81,13 @@ impl Stall for Owed {
         }
     }
 
-    fn ruling(&self, model: &Model, _: &Scene<'_>) -> Ruling {
+    fn ruling(&self, model: &Model, scene: &Scene<'_>) -> Ruling {
+        if let Owed::Records(node, partition, ..) = *self
+            && let Some(topic) = model.partitions[partition].topic
+            && model.keeps_deleted_id(scene.nodes, node, &model.topics[topic].name)
+        {
+            return Clause::KeptTopicId.into();
+        }
         if let Owed::Records(node, partition, ..) = *self
             && let Some(stream) = model.reads.find(node, partition)
             && let Some(weakness) = held_up_by(model, stream)

@@ -82,8 +82,8 @@ pub(super) fn pairs() -> Vec<Pair> {
         trial(&shop("config.trial.client = 'franz-go'", "count = 1", RECREATION))
             .allows(Clause::KeptTopicId, Check::L5)
             .unless_under(Kind::Trial(AS_JAVA)),
-        trial(&shop("count = 1", "consumer.trial.client = 'franz-go'", RECREATION))
-            .allows_all(Clause::KeptTopicId, &[Check::L7, Check::L8])
+        trial(&shop("count = 1", "consumer.trial.client = 'franz-go'", RECREATION).replace("25s", "70s"))
+            .allows_all(Clause::KeptTopicId, &[Check::L8, Check::StalledConsumer])
             .unless_under(Kind::Trial(READER_AS_JAVA)),
         trial(&aborting)
             .allows(Clause::AbortedRecordsKept, Check::AbortedRead)

@@ -53,6 +53,9 @@ pub(super) fn why_unmodelled(trial: &Trial<'_>, on: Limited) -> Option<String> {
                 .then_some("handles the errors of transactions in its own way")
         } else if matches!(library, Library::KafkaPython | Library::Aiokafka) && config.enable_idempotence {
             (is_on(&[Count::Failed]) && has_failed).then_some("can fail all sends after one that has failed")
+        } else if library == Library::Librdkafka && !config.enable_idempotence {
+            (is_on(&[Count::Duplicated]) && has_cause(Count::Failed, &[Cause::SendTimeout]))
+                .then_some("sends the rest of a batch again when its first record times out")
         } else if library == Library::KafkaJs {
             (is_on(&[Count::Duplicated]) && (has_fault || account.sum(Count::Duplicated).records > 0))
                 .then_some("can repeat many more sends after a timeout")
@@ -69,9 +72,12 @@ pub(super) fn why_unmodelled(trial: &Trial<'_>, on: Limited) -> Option<String> {
             library,
             Library::Sarama | Library::KafkaGo | Library::KafkaJs | Library::KafkaPython2 | Library::Aiokafka
         );
-        let is_truncated = has_cause(Count::Lost, &[Cause::UncleanElection, Cause::ForcedElection]);
+        let is_truncated = has_cause(
+            Count::Lost,
+            &[Cause::UncleanElection, Cause::ForcedElection, Cause::LostDisk],
+        );
         (!finds_truncation && is_truncated && is_on(&[Count::Skipped, Count::Repeated, Count::Remaining]))
-            .then_some((library, "does not find where an unclean election has truncated the log"))
+            .then_some((library, "does not find where a log was truncated"))
             .or_else(|| of_faults(library, true))
     };
     let of_workers = |workers: &WorkerGroup| {
