@@ -31,6 +31,7 @@ def run(folder: Path, text: str, *command: str) -> tuple[Any, str]:
 @pytest.mark.parametrize("header", ["Idempotency-Key", "X-Request-Id"])
 def test_a_retry_charges_again_unless_it_has_the_idempotency_header(header: str, tmp_path: Path) -> None:
     scenario = """
+        allow = [{ requirement = "fault 2 (kill)", reason = "the stub must remember the charge between two calls" }]
         faults = [
             { at = "0s", for = "2s", drop = { from = "client bank/1", to = "client external", exchange = "POST /charges", response = true } },
             { at = "3s", for = "1s", kill = "client bank/1" },

@@ -36,7 +36,8 @@ restart = "on-failure"
 ready = {{ request = "Fetch" }}
 {redis if "notes" in habits else ""}
 """)
-    done = subprocess.run([TRIAL, "exec", "store.toml", "--no-plots"], cwd=folder, capture_output=True, text=True)
+    arguments = [TRIAL, "exec", "store.toml", "--no-plots", "--verbose"]
+    done = subprocess.run(arguments, cwd=folder, capture_output=True, text=True)
     assert done.returncode == code, done.stdout + done.stderr
     return done.stdout + done.stderr
 
@@ -45,8 +46,8 @@ ready = {{ request = "Fetch" }}
     ("habits", "sink", "code", "message"),
     [
         ("purges", ROWS, 1, "orders.id lost the rows of"),
-        ("purges", "sqlite3 db 'SELECT id FROM orders AS outbox'", 0, "it may be a cache"),
-        ("", f"test -e stopped || {ROWS}", 0, "its command may need a running program"),
+        ("purges", "sqlite3 db 'SELECT id FROM orders AS outbox'", 2, "it may be a cache"),
+        ("", f"test -e stopped || {ROWS}", 2, "its command may need a running program"),
         ("", f"test ! -e stopped && {ROWS}", 0, "which exited with code 1"),
     ],
 )
@@ -56,7 +57,7 @@ def test_no_later_reading_is_dropped_silently(tmp_path: Path, habits: str, sink:
 
 def test_no_name_earns_a_pass(tmp_path: Path) -> None:
     outbox = by_command("sqlite3 db 'SELECT id FROM orders AS outbox'")
-    assert "only an assumption excuses" in run(tmp_path, "purges", 0, pipeline=outbox)
+    assert "only an assumption excuses" in run(tmp_path, "purges", 2, pipeline=outbox)
     run(tmp_path, "purges", 1, 'forbid = ["vanished-row"]', outbox)
     run(tmp_path, "purges", 1, pipeline=f"{outbox}, transient = false")
     stated = run(tmp_path, "purges", 0, 'forbid = ["vanished-row"]', f"{by_command(ROWS)}, transient = true")
@@ -83,7 +84,7 @@ def test_a_loss_is_blamed_on_a_flush_only_if_its_row_was_there(tmp_path: Path) -
 
 
 def test_a_refusal_in_a_database_is_no_loss_but_a_mark_is(tmp_path: Path) -> None:
-    printed = run(tmp_path, "notes skips-4 declines", 0)
+    printed = run(tmp_path, "notes skips-4 declines", 2)
     assert "1 ended as declined" in printed and "history in redis/1 as declined" in printed
     assert "in history in redis/1, as are inputs that succeeded" in run(tmp_path, "notes skips-4", 1)
 

@@ -24,12 +24,13 @@ impl SummaryRow {
         }
         // A stored row has the result of its own comparison, which a merge or a later comparison replaces.
         all.retain(|one| one.kind != Kind::Baseline);
-        if let Some(verdict) = &self.baseline {
-            all.set(verdict.requirement());
-        }
         self.add_from_coverage(&mut all);
         if let Some(demands) = &self.demands {
             all.accept(&demands.accepted);
+        }
+        // A comparison decides by itself which doubts `allow` covers.
+        if let Some(verdict) = &self.baseline {
+            all.set(verdict.requirement());
         }
         all
     }

@@ -147,10 +147,10 @@ fn a_higher_abort_rate_is_worse_than_the_baseline(place: &Place) {
             .replace("brokers = 1", "brokers = 3"),
     );
     place.real("run a.toml --seeds 0..5 --out main").ended(0);
-    place
-        .real("run a.toml --seeds 0..5 --baseline main --set producers.shop.transactions.abort_rate=0.4")
-        .ended(1)
-        .prints("aborted in orders is");
+    let said = place.real("run a.toml --seeds 0..5 --baseline main --set producers.shop.transactions.abort_rate=0.4");
+    let is_worse = |line: &str| line.contains("aborted in orders") && line.ends_with(" worse");
+    assert!(said.out.lines().any(is_worse), "{}", said.out);
+    said.ended(1);
 }
 
 fn a_grid_without_bounds_keeps_none_and_marks_an_overloaded_group(place: &Place) {

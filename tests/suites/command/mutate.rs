@@ -300,8 +300,10 @@ fn written_scenarios_pass_and_fail_with_their_weakenings(place: &Place) {
         let said = place.real(&format!("mutate suite --json --shard {}/6", number % 6 + 1));
         if said.exit == 1 {
             missed += 1;
-            // A written scenario includes the generated one, and so inherits its doubts.
-            let has_doubts = place.real("run suite/generated.toml --no-keep").exit == 2;
+            // A written scenario includes the generated one, and so inherits its doubts. Its fault may also make records
+            // wait for longer than a short retention, which is a true doubt.
+            let has_doubts =
+                scenario.contains("retention.ms") || place.real("run suite/generated.toml --no-keep").exit == 2;
             let flags = if has_doubts { "--no-strict" } else { "" };
             assert_written_scenarios_work(place, said.json()[0]["weakenings"].as_array().expect("a list"), flags);
         }

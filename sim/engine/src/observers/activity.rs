@@ -13,6 +13,8 @@ use crate::history::SimTime;
 
 /// A fault can harm records for this long, however short it is, so shorter pauses in the load need not be known.
 pub(crate) const AFTER_EFFECT: Duration = Duration::from_secs(10);
+/// The last records of a load are still under way for this long after its end.
+pub(crate) const TAIL: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(crate) struct Activity {
@@ -56,7 +58,7 @@ impl Activity {
             return drop(self.periods.insert(topic.clone(), vec![now..=now]));
         };
         match periods.last_mut() {
-            Some(last) if now < *last.end() + AFTER_EFFECT => *last = *last.start()..=now,
+            Some(last) if now < *last.end() + AFTER_EFFECT => *last = *last.start()..=now.max(*last.end()),
             _ => periods.push(now..=now),
         }
     }
@@ -105,7 +107,7 @@ impl Activity {
     /// A record that is read now has waited since the last send, or longer.
     pub fn read(&mut self, topic: &TopicName, now: SimTime) {
         if let Some(last) = self.periods.get_mut(topic).and_then(|periods| periods.last_mut()) {
-            *last = *last.start()..=now;
+            *last = *last.start()..=now.max(*last.end());
         }
     }
 

@@ -12,7 +12,7 @@ use reports::account::{Account, Cause, Count};
 use reports::details::{Batches, Details, ErrorCount, Errors};
 use reports::permissions::Permissions;
 
-use super::activity::Activity;
+use super::activity::{Activity, TAIL};
 use crate::history::{At, Entry, Environment, Observer, SendFailed, SendUnknown, TransactionStep, Uid, What};
 use crate::scenario::Scenario;
 use crate::verdict::cause_of;
@@ -120,7 +120,11 @@ impl Observer for Causes {
                     None => drop(self.sent.insert(record.topic.clone(), Volume { records: 1, bytes })),
                 }
             }
-            What::SendFailed(SendFailed { uid, error, .. }) if !self.probes.contains(uid) => {
+            What::SendFailed(SendFailed { uid, partition, error }) if !self.probes.contains(uid) => {
+                // A fault has met load if it fails a send, even if that ends the load at once.
+                if let Some(topic) = partition.and_then(|partition| self.topics.get(&partition.topic)) {
+                    self.activity.read(topic, entry.at.time + TAIL);
+                }
                 *self.failed_sends.entry(*error).or_default() += 1;
             }
             What::SendUnknown(SendUnknown { uid, partition, error }) if !self.probes.contains(uid) => {

@@ -12,20 +12,20 @@ use crate::faults::alter_config::AlterConfig;
 use crate::faults::create_partitions::CreatePartitions;
 use crate::faults::delete_records::DeleteRecords;
 use crate::faults::delete_topic::DeleteTopic;
+
+use crate::faults::http_error::HttpError;
 use crate::faults::omit_topic::OmitTopic;
 use crate::faults::quota::SetQuota;
 use crate::faults::reassign::{Plan, Reassign};
 use crate::faults::slow_program::SlowProgram;
 use crate::faults::throttle_replication::ThrottleReplication;
-use crate::faults::{Fault, FaultPlan, PlannedFault, Target};
+use crate::faults::{ExchangeFault, Fault, FaultPlan, PlannedFault, Target};
 use crate::history::{OfferedLoad, SimTime};
 use crate::nemesis;
-use crate::observers::activity::{AFTER_EFFECT, Activity};
+use crate::observers::activity::{AFTER_EFFECT, Activity, TAIL};
 use crate::scenario::{Request, Scenario};
 use crate::world::FiredFault;
 
-/// The last records of a load are still under way for this long after its end.
-const TAIL: Duration = Duration::from_millis(100);
 /// A fault that is healed sooner than this has hardly begun. Clients need as long to resume after a fault.
 const ONSET: Duration = Duration::from_secs(1);
 
@@ -45,7 +45,7 @@ pub(in crate::runner) struct Injected<'a> {
     pub programs: Vec<&'a str>,
     /// The topics whose load it met.
     pub topics: Vec<&'a str>,
-    /// Whether it hit a real program under a load of HTTP requests, which need not lead to any record.
+    /// Whether it hit a real program under a load of requests, which need not lead to any record.
     meets_requests: bool,
 }
 
@@ -121,7 +121,10 @@ pub(in crate::runner) fn injected<'a>(
         let is_real = |name: &&str| *name == Request::HOST || scenario.programs.iter().any(|one| one.name == *name);
         let [from, until] = [from, until].map(|time| time.since(SimTime::after(load.origin)).min(scenario.duration));
         let has_requests = (scenario.requests.iter()).any(|request| request.count_between(from, until) > 0.0);
-        let meets_requests = !is_idle && has_requests && programs.iter().any(is_real);
+        // These take effect only when they match a request.
+        let hits_request =
+            planned.fault.of_kind::<ExchangeFault>().is_some() || planned.fault.of_kind::<HttpError>().is_some();
+        let meets_requests = !is_idle && (hits_request || has_requests && programs.iter().any(is_real));
         injected.push(Injected {
             fired,
             kind: planned.fault.entry().key.name,
