@@ -11,6 +11,7 @@ use reports::requirements::Requirements;
 use sim_engine::runner::outcome::{Limit, Limited};
 use sim_engine::runner::{Outcome, Verdict};
 use sim_history::verdict::{Check, Finding, Ruling};
+use sim_scenario::faults::elect_leaders::ElectLeaders;
 use sim_scenario::faults::slow_program::SlowProgram;
 use sim_scenario::faults::{PlannedFault, Target};
 use sim_scenario::scenario::Scenario;
@@ -208,8 +209,11 @@ fn inconclusive(case: &Case, outcome: &Outcome) -> Option<String> {
     if !case.failure.kind.hits_consumers() {
         // The window before a crash may have had no traffic to cut.
         let is_window = |planned: &PlannedFault| planned.until == Some(planned.at + UNREPLICATED * 2);
+        // After a cure's restarts, the preferred replicas may lead already.
+        let may_be_idle =
+            |planned: &PlannedFault| is_window(planned) || planned.fault.of_kind::<ElectLeaders>().is_some();
         let mut faults = outcome.plan.iter().zip(&outcome.fired);
-        let (idle, _) = faults.find(|(planned, fired)| !**fired && !is_window(planned))?;
+        let (idle, _) = faults.find(|(planned, fired)| !**fired && !may_be_idle(planned))?;
         return Some(format!(
             "`{}` had no effect; leave it out with `--skip`",
             idle.fault.text(&Target::to_string)

@@ -7,12 +7,13 @@ use core::time::Duration;
 
 use broker_core::config::TopicConfig;
 use sim_scenario::faults::alter_config::AlterConfig;
+use sim_scenario::faults::elect_leaders::ElectLeaders;
 use sim_scenario::faults::reassign::{Plan, Reassign};
 use sim_scenario::faults::stop_in_sync::StopInSync;
 use sim_scenario::faults::{Assignment, Fault, PlannedFault, Procedure, Target};
 use sim_scenario::scenario::Scenario;
 
-/// The time for a reassignment to finish, and for one broker's restart.
+/// The time for a reassignment to finish, for one broker's restart, and for it to get back in sync.
 const STEP: Duration = Duration::from_secs(8);
 /// The operations begin this long before the usual warm-up ends, when groups have formed.
 const EARLY: Duration = Duration::from_secs(6);
@@ -22,7 +23,10 @@ const RESTARTED: usize = 3;
 /// Postpones the failure until the operations have finished.
 pub(crate) fn make_room(cured: &mut Scenario, restarts: bool) {
     let before = cured.warm_up;
-    cured.warm_up += STEP + STEP / 4 + turn_length(cured) * restarted(cured, restarts).len() as u32;
+    cured.warm_up += STEP + STEP / 4;
+    if restarts {
+        cured.warm_up += turn_length(cured) * restarted(cured).len() as u32 + STEP;
+    }
     for measure in cured.measures.iter_mut().filter(|measure| measure.from == before) {
         measure.from = cured.warm_up;
     }
@@ -33,9 +37,9 @@ fn turn_length(scenario: &Scenario) -> Duration {
     STEP.max(Duration::from_millis(scenario.cluster.config.broker_session_timeout_ms) + STEP / 4)
 }
 
-fn restarted(scenario: &Scenario, restarts: bool) -> Vec<u32> {
+fn restarted(scenario: &Scenario) -> Vec<u32> {
     let mut brokers = scenario.cluster.initial_ids();
-    brokers.truncate(if restarts { RESTARTED } else { 0 });
+    brokers.truncate(RESTARTED);
     brokers
 }
 
@@ -66,10 +70,15 @@ pub(crate) fn operate(case: &mut Scenario, weak: &Scenario, restarts: bool) {
     for config in changes.configs {
         faults.push(PlannedFault::once(start + STEP, None, config.into()));
     }
-    for (turn, broker) in (0..).zip(restarted(case, restarts)) {
-        let at = start + STEP + STEP / 4 + turn_length(case) * turn;
-        let stop = StopInSync(Target::Broker(broker));
-        faults.push(PlannedFault::once(at, Some(at + STEP / 2), stop.into()));
+    if restarts {
+        let mut at = start + STEP + STEP / 4;
+        for broker in restarted(case) {
+            let stop = StopInSync(Target::Broker(broker));
+            faults.push(PlannedFault::once(at, Some(at + STEP / 2), stop.into()));
+            at += turn_length(case);
+        }
+        // A restarted broker leads nothing, so the failure that follows would miss the leaders that it hit before.
+        faults.push(PlannedFault::once(at + STEP, None, ElectLeaders::PREFERRED.into()));
     }
     case.faults.splice(..0, faults);
 }

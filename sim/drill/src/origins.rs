@@ -6,6 +6,8 @@ use broker_core::config::BrokerConfig;
 use sim_import::patch::REPLICAS;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::described::{How, Origin};
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::librdkafka::are_synonyms;
 
 use crate::clients;
 use crate::layout::{OFFSETS, SHARE_STATE, TRANSACTIONS};
@@ -49,7 +51,14 @@ fn entry<'a>(scenario: &'a Scenario, owner: Owner<'_>, setting: Option<&str>) ->
             Owner::Topic(name) => origin.topic.as_deref() == Some(name),
             Owner::Client(name) => client == Some(name),
         };
-        is_theirs && origin.setting.as_deref() == setting
+        let is_setting = match (origin.setting.as_deref(), setting, client) {
+            (Some(own), Some(setting), Some(_)) if origin.producer.is_some() => {
+                are_synonyms(Kind::Producer, own, setting)
+            }
+            (Some(own), Some(setting), Some(_)) => are_synonyms(Kind::Consumer, own, setting),
+            (own, ..) => own == setting,
+        };
+        is_theirs && is_setting
     })
 }
 
@@ -127,8 +136,11 @@ pub(crate) fn files(scenario: &Scenario) -> Option<Imported> {
 }
 
 /// Where the value is that an operation changes: `KAFKA_MIN_INSYNC_REPLICAS in compose.yml:12`.
-pub(crate) fn trace(scenario: &Scenario, operation: &Operation) -> Option<String> {
-    let (owner, names) = changed_values(operation)?;
+///
+/// If the text of the cause names some of the changed settings, the others only accompany those.
+pub(crate) fn trace(scenario: &Scenario, operation: &Operation, cause: &str) -> Option<String> {
+    let (owner, mut names) = changed_values(operation)?;
+    names.sort_by_key(|name| !cause.contains(name));
     let place = |owner, setting: &str| {
         let origin = entry(scenario, owner, Some(setting)).filter(|origin| origin.how != How::Assumed)?;
         Some(match (&origin.name, origin.at.as_ref()?) {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reports::demands::{Demand, Demands, Dimension, Kind as DemandKind};
 use reports::requirements::{self, Requirement, Requirements, Status};
 use sim_engine::runner::outcome::Limit;
+use sim_engine::sweep::summary::omissions;
 use sim_engine::sweep::{demands, identity};
 use sim_scenario::scenario::{Expectation, Measure, Scenario};
 use sim_scenario::toml_file::error::ScenarioError;
@@ -78,12 +79,7 @@ impl Drill {
             whole: described::expanded(&sample),
             sample,
         };
-        for (number, omission) in (1..).zip(&scenario.described.not_checked) {
-            let requirement = Requirement::open(requirements::Kind::Failure, format!("beyond the import ({number})"));
-            requirements.set(requirement.unknown(format!(
-                "{omission}; once you have checked that, remove it from `described.not_checked`"
-            )));
-        }
+        omissions(scenario).for_each(|omission| requirements.set(omission));
         let mut leave_out = |name: &str, reason: &str| {
             requirements.set(Requirement::open(requirements::Kind::Failure, name).unknown(reason));
         };

@@ -351,7 +351,7 @@ impl Search {
 /// The cure with the origin of what it changes, with the defaults behind that, and with what the disks need first.
 fn complete(base: &Scenario, prerequisites: &Prerequisites<'_>, mut cure: Cure) -> Cure {
     let changed = operations(&cure).find(|operation| !matches!(operation, Operation::Provision { .. }));
-    cure.cause.origin = changed.and_then(|operation| origins::trace(base, operation));
+    cure.cause.origin = changed.and_then(|operation| origins::trace(base, operation, &cure.cause.text));
     prerequisites.complete(defaults::extend(base, cure))
 }
 

@@ -238,7 +238,7 @@ fn located(text: &Text, problem: Problem) -> Message {
     Message::new(text.location(&problem.span), problem.message, hint)
 }
 
-/// A sentence for each omission that could change the result of a drill. Nodes that are alike share one.
+/// A sentence for each omission that could change a result. Nodes that are alike share one.
 fn not_checked(left_out: &[Message]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let mut sentences = Vec::new();

@@ -16,6 +16,8 @@ pub const TESTS: &[(&str, Test)] = tests![
     the_generated_deployments_have_every_weakness,
     a_patch_cures_a_few_generated_deployments,
     a_patch_has_no_value_that_needs_more_brokers,
+    a_cure_with_restarts_is_verified_against_a_leader,
+    what_an_import_left_out_is_a_doubt_of_a_run_too,
     #[ignore = "long"]
     a_patch_cures_many_generated_deployments,
 ];
@@ -59,6 +61,46 @@ fn a_patch_has_no_value_that_needs_more_brokers(place: &Place) {
         assert!(lacking.contains(change), "{lacking}");
     }
     assert!(!place.0.join("out/runbook/files.patch").exists());
+}
+
+fn a_cure_with_restarts_is_verified_against_a_leader(place: &Place) {
+    let broker = |id| {
+        format!(
+            "  k{id}:
+    image: apache/kafka:4.1.2
+    environment:
+      KAFKA_NODE_ID: {id}
+      KAFKA_PROCESS_ROLES: broker,controller
+      KAFKA_CONTROLLER_QUORUM_VOTERS: 1@k1:9093,2@k2:9093,3@k3:9093
+"
+        )
+    };
+    place.write("compose.yml", &format!("services:\n{}", [1, 2, 3].map(broker).concat()));
+    place.write("producer.properties", "acks=1\n");
+    place
+        .real("init --from compose.yml --from producer.properties --client java")
+        .ended(0);
+    // The brokers' defaults need restarts, after which the broker that crashes must lead again.
+    place.real("drill scenario.toml --only broker-crash --out out").ended(1);
+    let patch = place.text("out/runbook/files.patch");
+    for line in ["KAFKA_DEFAULT_REPLICATION_FACTOR: 3", "+acks=all"] {
+        assert!(patch.contains(line), "{patch}");
+    }
+}
+
+fn what_an_import_left_out_is_a_doubt_of_a_run_too(place: &Place) {
+    let scenario = "duration = '5s'
+        topics = [{ name = 'orders' }]
+        producers = [{ name = 'shop', topic = 'orders', rate = 5 }]
+        described.not_checked = ['the import left out `paused-replicas`']";
+    place.write("shop.toml", scenario);
+    place
+        .real("run shop.toml --seed 0")
+        .ended(2)
+        .prints("left out `paused-replicas`");
+    place
+        .real("run shop.toml --seed 0 --set described.not_checked=[]")
+        .ended(0);
 }
 
 /// The folder of a deployment that breaks the law is kept.

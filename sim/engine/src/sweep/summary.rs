@@ -11,13 +11,22 @@ use crate::scenario::notes::{Level, quick_notes};
 use crate::toml_file::reader::Marks;
 use crate::verdict::Check;
 
+/// A requirement for each thing that an import left out, and that could change a result.
+pub fn omissions(scenario: &Scenario) -> impl Iterator<Item = Requirement> {
+    (1..).zip(&scenario.described.not_checked).map(|(number, omission)| {
+        Requirement::open(Kind::Failure, format!("beyond the import ({number})")).unknown(format!(
+            "{omission}; once you have checked that, remove it from `described.not_checked`"
+        ))
+    })
+}
+
 /// The notes on how a scenario was read, a line each.
 #[derive(Clone, Debug, Default)]
 pub struct Notes {
     pub all: Vec<String>,
     /// Those that may explain a result other than a pass.
     pub important: Vec<String>,
-    /// A requirement for each setting that Kafka refuses, or that Trial does not model.
+    /// A requirement for each setting that Kafka refuses, that Trial does not model, or that an import left out.
     pub doubts: Requirements,
 }
 
@@ -37,6 +46,7 @@ impl Notes {
                 doubts.set(Requirement::open(Kind::Option, setting).unknown(format!("{note}; {edit}")));
             }
         }
+        omissions(scenario).for_each(|omission| doubts.set(omission));
         doubts.accept(&scenario.accepted);
         Notes {
             doubts,

@@ -32,6 +32,8 @@ struct Creation<'a> {
     is_change: bool,
     partitions: Option<&'a str>,
     replicas: Option<&'a str>,
+    /// The brokers of each partition, as in `1:2,2:3`. Kafka takes it instead of the two sizes.
+    assignment: Option<&'a str>,
     config: Vec<(&'a str, &'a str)>,
 }
 
@@ -101,6 +103,11 @@ impl Creation<'_> {
                 None => {}
             }
         }
+        if let Some(assignment) = self.assignment {
+            let partitions = Vec::from_iter(assignment.split(','));
+            topic.size.partitions = Some(partitions.len() as u32);
+            topic.size.replicas = Some(partitions[0].split(':').count() as u32);
+        }
         for (key, value) in &self.config {
             topic.properties.push(Property {
                 how: How::Stated,
@@ -128,6 +135,7 @@ fn creations<'a>(member: &'a Member, found: &mut Found) -> Vec<Creation<'a>> {
                 is_change: false,
                 partitions: fields.next(),
                 replicas: fields.next(),
+                assignment: None,
                 config: Vec::from_iter(fields.next().map(|policy| ("cleanup.policy", policy))),
             });
         }
@@ -151,11 +159,12 @@ fn creations<'a>(member: &'a Member, found: &mut Found) -> Vec<Creation<'a>> {
             is_change: has("--alter"),
             partitions: values(command, &["--partitions", "-p"]).pop(),
             replicas: values(command, &["--replication-factor", "--replicas", "-r"]).pop(),
+            assignment: values(command, &["--replica-assignment"]).pop(),
             config: config.iter().filter_map(|entry| entry.split_once('=')).collect(),
         }));
         if !values(command, &["--replica-assignment"]).is_empty() {
-            let why = "give it as `replicas` in the topic's entry, or add the output of `kafka-topics --describe`";
-            found.leave_out(&member.title, "`--replica-assignment`", why);
+            let why = "give them as `replicas` in the topic's entry, or add the output of `kafka-topics --describe`";
+            found.leave_out(&member.title, "the brokers of `--replica-assignment`", why);
         }
         if let Some(tool) = OTHER_TOOLS.iter().find(|tool| has(tool)) {
             found.leave_out(

@@ -64,10 +64,13 @@ pub(super) fn candidates(settings: &Settings, wanted: &Wanted, texts: &Texts) ->
             .map(|(path, range)| uses(name, &texts[*path][range.clone()]));
         if own_uses.sum::<usize>() >= texts.values().map(|text| uses(name, text)).sum() {
             let definitions = values_after(&key_endings(name), texts).into_iter();
+            // The default of `${NAME:1}` looks like a definition.
+            let definitions = definitions.filter(|(other, value)| other != path || !range.contains(&value.start));
             let literals = definitions.filter(|(path, range)| !texts[*path][range.clone()].contains(['$', '-']));
             edits.extend(literals.map(|(path, range)| Edit::new(path, range, &wanted.value)));
         }
-        if !default.is_empty() && token.ends_with('}') {
+        // A client's settings must agree with each other, and its deployment may set the variable in a file that was not read.
+        if !default.is_empty() && token.ends_with('}') && !matches!(wanted.owner, Owner::Client(..)) {
             let length = default.trim_start_matches('-').len();
             edits.push(Edit::new(path, range.end - 1 - length..range.end - 1, &wanted.value));
         }

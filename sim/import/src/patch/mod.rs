@@ -18,6 +18,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::kafka_keys::librdkafka::are_synonyms;
 
 use crate::cluster::{ROLES, is_read_by};
 use crate::formats;
@@ -118,6 +119,7 @@ impl<'a> Files<'a> {
     /// Makes the changes in a deployment with so many `brokers`. Returns their patch, and the indexes of those that it
     /// did not make.
     pub fn change(&mut self, wanted: &[Wanted], brokers: usize) -> (Patch, Vec<usize>) {
+        let wanted = &Vec::from_iter(wanted.iter().map(|one| self.as_stated(one)));
         let (before, settings) = (self.texts.borrow().clone(), self.settings.clone());
         let oversized = wanted.iter().filter(|wanted| wanted.factor() > Some(brokers));
         self.lacking.extend(oversized.cloned());
@@ -135,6 +137,19 @@ impl<'a> Files<'a> {
             self.texts.replace(before.clone());
             self.settings.clone_from(&settings);
         }
+    }
+
+    /// The value under the name that its client's file uses. With two of librdkafka's names, their order would decide.
+    fn as_stated(&self, wanted: &Wanted) -> Wanted {
+        let mut stated = wanted.clone();
+        if let Owner::Client(kind, _) = wanted.owner {
+            let owners = self.targets(wanted).into_iter().flatten();
+            let mut properties = owners.flat_map(|owner| &self.settings[owner].properties);
+            if let Some(property) = properties.rfind(|property| are_synonyms(kind, &property.name, &wanted.name)) {
+                stated.name.clone_from(&property.name);
+            }
+        }
+        stated
     }
 
     /// Gives each value to its targets. Returns those that some target did not get.

@@ -291,3 +291,39 @@ fn a_value_is_left_out_with_one_that_it_relies_on() {
         assert_eq!((patch.paths().count(), missing), (0, 2), "{file:?}");
     }
 }
+
+#[test]
+fn a_setting_of_librdkafka_is_changed_under_the_name_that_its_file_has() {
+    let owner = Owner::Client(Kind::Producer, "producer.properties".to_owned());
+    let files = [("producer.properties", "request.required.acks=1\nmax.in.flight=100\n")];
+    let cures = [("acks", "all"), ("max.in.flight.requests.per.connection", "5")];
+    assert_eq!(
+        changes(&files, &cures.map(|(name, value)| wanted(&owner, name, value))),
+        [
+            "-request.required.acks=1",
+            "-max.in.flight=100",
+            "+request.required.acks=all",
+            "+max.in.flight=5"
+        ]
+    );
+}
+
+#[test]
+fn a_clients_cure_does_not_depend_on_a_variable_that_no_file_sets() {
+    let owner = Owner::Client(Kind::Producer, "application.yml".to_owned());
+    let files = [("application.yml", "spring.kafka.producer:\n  acks: ${KAFKA_ACKS:1}\n")];
+    assert_eq!(changes(&files, &[wanted(&owner, "acks", "all")])[1], "+  acks: all");
+}
+
+#[test]
+fn a_topic_with_assigned_replicas_gets_neither_a_factor_nor_a_higher_minimum() {
+    let cures = [
+        wanted(&Owner::Topic("audit".to_owned()), REPLICAS, "3"),
+        wanted(&Owner::Nodes, "min.insync.replicas", "2"),
+    ];
+    for (flags, lacking) in [("--replica-assignment 1,2,3", 2), ("--partitions 3", 0)] {
+        let init =
+            format!("  init:\n    image: apache/kafka\n    command: kafka-topics.sh --create --topic audit {flags}\n");
+        assert_eq!(patch(&[("compose.yml", &compose(&init))], &cures).1, lacking, "{flags}");
+    }
+}

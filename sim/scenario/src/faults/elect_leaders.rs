@@ -67,6 +67,12 @@ pub struct ElectLeaders {
 }
 
 impl ElectLeaders {
+    /// A preferred election in every partition.
+    pub const PREFERRED: ElectLeaders = ElectLeaders {
+        scope: Scope::All,
+        is_unclean: false,
+    };
+
     fn election_type(&self) -> &'static str {
         if self.is_unclean { "unclean" } else { "preferred" }
     }

@@ -41,7 +41,7 @@ section! {
 
     not_checked: Vec<String> => sentences(),
         key("not_checked", List(&String), Value("[]"),
-            "what the import left out that could change a drill's result, in short sentences");
+            "what the import left out that could change a result, in short sentences");
     risks: Vec<String> => sentences(),
         key("risks", List(&String), Value("[]"), "the deployment's weaknesses that no trial can show, in short sentences");
     disks: Vec<DescribedDisk> => entries(DescribedDisk::read, DescribedDisk::write),

@@ -72,6 +72,13 @@ pub fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
     }
 }
 
+/// Whether two names are those of one setting, as `acks` and `request.required.acks` are.
+#[must_use]
+pub fn are_synonyms(kind: Kind, one: &str, other: &str) -> bool {
+    let resolve = |name| definition(kind, name).map_or(name, |definition| definition.name);
+    resolve(one) == resolve(other)
+}
+
 /// The modelled setting that a name of librdkafka sets.
 #[must_use]
 pub fn java_setting(kind: Kind, name: &str) -> Option<&'static Setting> {
