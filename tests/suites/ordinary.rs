@@ -82,10 +82,11 @@ fn a_few_files_with_mixed_libraries_have_no_violation() {
     for_seeds(6, assert_no_violation_with_libraries);
 }
 
-/// A coordinator loads a transaction whose partition is gone, and members rejoin in the middle of a poll.
+/// A coordinator loads a transaction whose partition is gone, members rejoin in the middle of a poll, and a power loss
+/// takes the commit marker of a dead letter.
 #[test]
 fn files_with_mixed_libraries_that_had_false_alarms() {
-    for seed in [400_215, 400_235, 400_400] {
+    for seed in [400_215, 400_235, 400_400, 625_264_693] {
         assert_no_violation_with_libraries(seed);
     }
 }

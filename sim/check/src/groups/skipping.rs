@@ -14,7 +14,7 @@ use super::after_record_loss;
 use crate::Finish;
 use crate::client_libraries::commits_on_delivery;
 use crate::durability::order::cause_of_duplicate;
-use crate::history::{At, Uid};
+use crate::history::{At, Decision, Uid};
 use crate::model::blame;
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
@@ -391,9 +391,9 @@ fn check_outcome(
                     Clause::BackgroundCommit.into()
                 }
                 Some(clause) => clause.into(),
-                None => {
-                    after_aborted_attempt(model, group, copies).or_else(|| after_stale_commit(group, partition, offset))
-                }
+                None => after_aborted_attempt(model, group, copies)
+                    .or_else(|| after_lost_marker(model, copies))
+                    .or_else(|| after_stale_commit(group, partition, offset)),
             };
             (excuse, "a record has no outcome", "was neither processed nor forwarded")
         }
@@ -469,6 +469,18 @@ fn after_aborted_attempt(model: &Model, group: &Group, copies: &[&Copied]) -> Ru
             .group(group.index);
         let log = model.find(partition)?;
         Some(log.excuse(passed).or_else(|| after_stale_commit(group, log, offset)))
+    }))
+}
+
+/// The ruling on an input without an outcome, if one of its copies was aborted although its transaction committed. That
+/// happens when the copy's log loses the commit marker, and the producer's next marker is an abort.
+fn after_lost_marker(model: &Model, copies: &[&Copied]) -> Ruling {
+    Ruling::any(copies.iter().filter_map(|copy| {
+        let transaction = model.transaction_of(copy.uid)?;
+        let (log, _) = model.sends.find(copy.uid)?.location()?;
+        let (ended, decision) = transaction.ended?;
+        let lost = Harm::LostBatches.since(ended.time).producer(transaction.producer.0);
+        (decision == Decision::Commit && !model.is_standing(copy.uid)).then(|| model.partitions[log].excuse(lost))
     }))
 }
 

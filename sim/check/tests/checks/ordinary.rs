@@ -351,3 +351,35 @@ fn a_producer_sends_nothing_while_it_commits_an_offset_of_a_deleted_partition() 
     });
     assert_violates(scenario, only_the_first_partition, Check::StalledProducer);
 }
+
+/// `tests/suites/ordinary.rs` has the case in which a power loss explains this.
+#[test]
+fn a_dead_letter_whose_commit_marker_is_an_abort_has_no_outcome() {
+    let scenario = "duration = '15s'
+        cluster.config = { 'offsets.topic.num.partitions' = 1, 'transaction.state.log.num.partitions' = 1 }
+        topics = [{ name = 'orders' }, { name = 'retry' }, { name = 'dead', partitions = 2 }]
+        producers = [{ name = 'shop', topic = 'orders', rate = 5, keys = { distribution = 'uniform', count = 50 } }]
+        [[workers]]
+        name = 'billing'
+        topics = ['orders']
+        program = 'retry-topic'
+        poison = 0.5
+        attempts = 2
+        backoff = '100ms'
+        retry_topic = 'retry'
+        dead_letter_topic = 'dead'
+        commit = 'transaction'";
+    assert_eq!(assert_passes(scenario).found(Check::TerminalOutcome), 0);
+    let aborted = Altered::Facts(|event| {
+        if let Event::Appended(appended) = event
+            && appended.partition.partition.0 == 1
+            && let Some(mut marker) = appended.batch.end_txn_marker()
+        {
+            let old = &appended.batch;
+            marker.committed = false;
+            let batch = marker.batch(old.producer_id(), old.producer_epoch(), old.max_timestamp());
+            appended.batch = batch.stamped(old.base_offset(), old.leader_epoch());
+        }
+    });
+    assert_violates(scenario, aborted, Check::TerminalOutcome);
+}
