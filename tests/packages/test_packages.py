@@ -163,7 +163,7 @@ def test_npm(tmp_path):
     flags = "--allowJs --checkJs --noEmit --strict --skipLibCheck --module nodenext --types node"
     project.run(f"tsc {flags} orders.test.mjs cluster.test.mjs released.mts")
     assert "# pass 6" in project.run("node --test --test-reporter tap")
-    assert len(project.kept()) == 2
+    assert len(project.kept()) == 3
     command = "node_modules/.bin/trial-kafka exec cluster.toml --no-plots --json -- node orders.test.mjs"
     result = json.loads(project.run(command))
     assert (result["records_acked"], result["faults_fired"]) == (2, 1)

@@ -55,11 +55,12 @@ def wait_since_due(folder: Path, seed: int) -> float:
 
 
 def remaining_below_commits(folder: Path, seed: int) -> int:
-    """The records that Trial counts as remaining although the group has committed past them. The real side loses them."""
+    """The remaining records that the group has committed past. The real side counts those as lost."""
     trace, rows = replay(folder, seed, "--follow", "billing")
     accepted = "\n".join(line for line in trace.splitlines() if "accepted an OffsetCommit" in line)
     committed = dict(re.findall(r"orders/(\d+) at (\d+)", accepted))
-    return sum(row["fate"] == "remaining" and int(row["offset"]) < int(committed.get(row["partition"], 0)) for row in rows)
+    remaining = [row for row in rows if row["fate"] == "remaining"]
+    return sum(int(row["offset"]) < int(committed.get(row["partition"], 0)) for row in remaining)
 
 
 def with_model(cell: Cell) -> Table:
