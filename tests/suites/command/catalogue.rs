@@ -248,8 +248,13 @@ fn init_takes_real_settings(place: &Place) {
     );
     place.trial(&format!("init {from}")).ended(64);
     place.trial(&format!("init fixed.toml {from}")).ended(0);
-    let trials = place.real("run fixed.toml --seed 0 --json").ended(0).json();
-    assert!(trials[0]["records_consumed"].as_u64() > Some(4_000));
+    let said = place.real("run fixed.toml --seed 0 --json").ended(2);
+    assert!(
+        said.err.contains("the import left out `queuing.strategy`"),
+        "{}",
+        said.err
+    );
+    assert!(said.json()[0]["records_consumed"].as_u64() > Some(4_000));
 
     let said = place.trial("init none.toml --from missing.properties").ended(64);
     assert!(said.err.contains("missing.properties") && !place.0.join("none.toml").exists());

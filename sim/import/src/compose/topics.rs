@@ -103,7 +103,7 @@ impl Creation<'_> {
                 None => {}
             }
         }
-        if let Some(assignment) = self.assignment {
+        if let Some(assignment) = self.assignment.filter(|text| !text.contains('$')) {
             let partitions = Vec::from_iter(assignment.split(','));
             topic.size.partitions = Some(partitions.len() as u32);
             topic.size.replicas = Some(partitions[0].split(':').count() as u32);

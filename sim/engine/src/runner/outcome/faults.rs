@@ -12,7 +12,6 @@ use crate::faults::alter_config::AlterConfig;
 use crate::faults::create_partitions::CreatePartitions;
 use crate::faults::delete_records::DeleteRecords;
 use crate::faults::delete_topic::DeleteTopic;
-
 use crate::faults::http_error::HttpError;
 use crate::faults::omit_topic::OmitTopic;
 use crate::faults::quota::SetQuota;
