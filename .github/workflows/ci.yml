@@ -58,8 +58,7 @@ jobs:
           rustup override set "$version"
       - run: cargo run --locked -- run scenarios/tour
       - run: cargo test --workspace --locked
-  # Advisories come over the network, and cargo-deny takes minutes to compile: not a part of the gate, in which
-  # tests/suites/dependencies.rs checks licences and sources.
+  # Advisories come over the network, and cargo-deny takes minutes to compile, so it is not part of the gate.
   deny:
     runs-on: ubuntu-latest
     steps:

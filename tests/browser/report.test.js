@@ -416,7 +416,7 @@ describe("other trials", () => {
 
   test("a trial of an earlier release has its verdict and its charts", () => {
     const folder = scratch("released");
-    fs.copyFileSync(path.join(ROOT, "tests/suites/released/data/record-lossy.json"), path.join(folder, "record.json"));
+    fs.copyFileSync(path.join(ROOT, "tests/suites/stored/data/record-lossy.json"), path.join(folder, "record.json"));
     trial(1, "report", folder);
     return visit(browser, findReport(folder), async (page) => {
       assert.match(await text(page, "#verdict"), /an acked write was never committed/i);

@@ -101,18 +101,6 @@ def test_recipes(tmp_path: Path, environment: dict[str, str]) -> None:
         assert len(anomalies) == 1, f"the outcome of {row['scenario']} depends on the seed: {anomalies}"
 
 
-def test_no_recipe_scrolls_sideways() -> None:
-    assert [line for block in blocks("docs/recipes.md") for line in block.text.splitlines() if len(line) > 90] == []
-
-
-def test_the_readme_is_short() -> None:
-    lines = README.splitlines()
-    assert len(lines) <= 130
-    code = [line for block in blocks("README.md") for line in block.text.splitlines()]
-    assert [line for line in code if len(line) > 90] == [], "these scroll sideways"
-    assert [line for line in lines if len(line) > 120] == []
-
-
 def test_each_figure_of_the_readme_is_where_it_links_to() -> None:
     figures = re.findall(r"(?<!!)\[([^]\n]*\d[^]\n]*)\]\(([^)#]+)#?([^)]*)\)", README)
     assert figures

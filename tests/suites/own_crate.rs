@@ -50,8 +50,7 @@ fn a_crate_made_by_the_steps_of_the_guide_passes_its_test() {
     for (name, text) in [("own_program.rs", steps.program), ("own_program.toml", steps.scenario)] {
         fs::write(own.join("tests").join(name), text).expect("a new file");
     }
-    let released = include_str!("released/user_crate.rs");
-    fs::write(own.join("tests/released.rs"), released).expect("a new file");
+    fs::write(own.join("tests/own_pipeline.rs"), include_str!("own_pipeline.rs")).expect("a new file");
     // The versions of this workspace are the ones that are there without a network.
     fs::copy(root.join("Cargo.lock"), own.join("Cargo.lock")).expect("a copy");
 

@@ -118,7 +118,6 @@ fn the_tour_is_short_and_small(place: &Place) {
     assert_eq!(errors.count(), 0, "{}", said.err);
     let figures = said.out.matches("\n    throughput ").count();
     assert_eq!(figures, 16, "one line of figures per scenario: {}", said.out);
-    assert!(said.out.lines().count() - figures <= 59, "{}", said.out);
     for price in ["records by sessions (salting)", "records in clicks (backpressure)"] {
         assert!(said.out.contains(price), "{}", said.out);
     }

@@ -1,4 +1,4 @@
-//! The flags, exit codes, JSON fields and stored data of 0.2.0 (see `../released/README.md`).
+//! The flags, exit codes, JSON fields and stored data of 0.2.0 (see `../stored/README.md`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ pub const TESTS: &[(&str, Test)] = tests![
 
 fn data(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("suites/released/data")
+        .join("suites/stored/data")
         .join(name)
 }
 

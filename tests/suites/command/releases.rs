@@ -1,4 +1,4 @@
-//! The flags, keys, names, JSON fields and files of the releases since 0.6.0 (see `../released/README.md`).
+//! The flags, keys, names, JSON fields and files of the releases since 0.6.0 (see `../stored/README.md`).
 //!
 //! An archive holds a release's new [`names`], and what it wrote for the commands below. That of 0.7.0 has only
 //! the files that gained a field.
@@ -158,7 +158,7 @@ struct Release {
 }
 
 fn archive(version: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("suites/released/data/command-{version}.json.gz"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("suites/stored/data/command-{version}.json.gz"))
 }
 
 fn release(version: &str) -> Release {

@@ -213,8 +213,8 @@ fn the_index_of_a_report_lists_signatures_also_after_a_merge(place: &Place) {
 
 fn report_draws_the_files_of_earlier_releases(place: &Place) {
     // Without --out, a run of that release had no summary.
-    restore(place, "released/data/record-lossy.json", "run/lossy/0/record.json");
-    restore(place, "released/data/record-calm.json", "run/calm/0/record.json");
+    restore(place, "stored/data/record-lossy.json", "run/lossy/0/record.json");
+    restore(place, "stored/data/record-calm.json", "run/calm/0/record.json");
     let said = place.trial("report run --csv --perfetto --no-strict").ended(0);
     assert!(said.out.contains("2 trials stored without events"), "{}", said.out);
     let report = Report::read(&place.0.join("run/lossy/0"));
@@ -222,7 +222,7 @@ fn report_draws_the_files_of_earlier_releases(place: &Place) {
     assert!(!list(&report.0["findings"]).is_empty() && !list(&report.0["series"]).is_empty());
     assert!(read(place, "run/index.html").contains("<a href=\"lossy/0/report.html\">lossy, seed 0</a>"));
 
-    restore(place, "released/data/merged/summary.json", "merged/summary.json");
+    restore(place, "stored/data/merged/summary.json", "merged/summary.json");
     place.trial("report merged").ended(1);
     assert!(read(place, "merged/index.html").contains("<h2>Failures</h2>"));
 
@@ -303,8 +303,8 @@ fn report_names_what_it_cannot_read_and_draws_the_rest(place: &Place) {
         ("diagnosis.json", "{\"format\": 1}", "missing field"),
     ] {
         let _ = fs::remove_dir_all(place.0.join("run"));
-        restore(place, "released/data/record-calm.json", "run/calm/0/record.json");
-        restore(place, "released/data/record-lossy.json", "run/lossy/0/record.json");
+        restore(place, "stored/data/record-calm.json", "run/calm/0/record.json");
+        restore(place, "stored/data/record-lossy.json", "run/lossy/0/record.json");
         place.write(&format!("run/calm/0/{file}"), text);
         let said = place.trial("report run --perfetto").ended(64);
         assert!(said.err.contains(&format!("run/calm/0/{file}: ")), "{}", said.err);

@@ -13,7 +13,7 @@ fn released_control_routes(place: &Place) {
     let server = Server::start(place, Some(CLUSTER));
     server.leader("orders");
     let mut released: serde_json::Value =
-        serde_json::from_str(include_str!("../../released/data/state-0.6.0.json")).unwrap();
+        serde_json::from_str(include_str!("../../stored/data/state-0.6.0.json")).unwrap();
     let injected = server.post("/faults", r#"{"pause": "broker 3"}"#);
     assert_keeps_fields(&released, &injected);
     released.as_object_mut().unwrap().remove("injected");

@@ -1,4 +1,4 @@
-//! The tests of a user, written for the release. Do not adapt them to a change of Trial.
+//! A user's tests of a pipeline, with programs and checks of their own.
 //!
 //! `own_crate.rs` also compiles and runs this file in a crate outside the workspace.
 

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use sim::scenario::{Profile, files, write};
 use tests::json::assert_keeps_values;
 
-use crate::data;
+use super::data;
 
 /// Each of these is unpacked over those before it.
 const ARCHIVES: [&str; 7] = [

@@ -8,7 +8,7 @@ use reports::{plot, record};
 use serde_json::{Value, json};
 use tests::json::{assert_keeps_fields, assert_keeps_values};
 
-use crate::data;
+use super::data;
 
 #[test]
 fn a_record_opens_whole() {
