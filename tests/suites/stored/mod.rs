@@ -7,5 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// A file that a release wrote.
 fn data(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/stored/data").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("suites/stored/data")
+        .join(name)
 }
