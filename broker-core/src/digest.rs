@@ -17,7 +17,6 @@ const SEED: u64 = 0x243f_6a88_85a3_08d3;
 
 impl DigestHasher {
     /// The hash of nothing yet.
-    #[must_use]
     #[inline]
     pub fn new() -> DigestHasher {
         DigestHasher(SEED)
@@ -99,7 +98,6 @@ impl Hasher for DigestHasher {
 }
 
 /// The digest of one value.
-#[must_use]
 pub fn digest_of<T: Hash + ?Sized>(value: &T) -> u64 {
     let mut hasher = DigestHasher::new();
     value.hash(&mut hasher);

@@ -205,7 +205,6 @@ pub enum DiskOp {
 
 impl DiskOp {
     /// The file that it is about, if it is about one.
-    #[must_use]
     pub fn file(&self) -> Option<FileName> {
         match self {
             DiskOp::List => None,

@@ -15,7 +15,6 @@
 
 extern crate alloc;
 
-#[doc(hidden)]
 pub mod authorizer;
 mod backoff;
 pub mod broker;
@@ -30,7 +29,6 @@ pub mod group;
 mod idle;
 pub mod log;
 pub mod machine;
-#[doc(hidden)]
 pub mod packed_vec;
 pub mod protocol;
 pub mod quorum;

@@ -66,7 +66,7 @@ impl Random {
     /// The same as `N` calls of [`Random::unit`], in less time.
     ///
     /// ```
-    /// # use broker_core::random::Random;
+    /// # use crate::random::Random;
     /// let (mut together, mut singly) = (Random::new(7, "link"), Random::new(7, "link"));
     /// assert_eq!(together.units::<40>(), core::array::from_fn(|_| singly.unit()));
     /// ```

@@ -27,7 +27,6 @@ struct Waiting<T> {
 
 impl<T> Replies<T> {
     /// Nobody waits, and everything below `committed_end` is committed.
-    #[must_use]
     pub fn new(committed_end: Offset) -> Replies<T> {
         Replies {
             waiting: VecDeque::new(),
@@ -80,7 +79,6 @@ impl<T> Replies<T> {
     }
 
     /// When the time of the next reply is up.
-    #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.waiting.iter().filter_map(|waiting| waiting.give_up_at).min()
     }

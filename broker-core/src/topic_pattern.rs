@@ -20,9 +20,6 @@ pub struct InvalidPattern(String);
 
 impl TopicPattern {
     /// The pattern that `text` is.
-    ///
-    /// # Errors
-    /// When it is none.
     pub fn new(text: &str) -> Result<TopicPattern, InvalidPattern> {
         // Names are ASCII.
         let syntax = syntax::Config::new().unicode(false).utf8(false);
@@ -44,7 +41,6 @@ impl TopicPattern {
     }
 
     /// Whether the whole name matches.
-    #[must_use]
     pub fn matches(&self, topic: &TopicName) -> bool {
         self.0.is_match(&mut self.0.create_cache(), &*topic.0)
     }

@@ -9,7 +9,6 @@ use crate::numbers::{counted, is_zero, thousands};
 
 /// The comparisons of one trial, or their sums over several. Its JSON also has its sentence, as `text`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
-#[non_exhaustive]
 pub struct Checked {
     /// Sorted, so that the order in which trials are merged does not matter.
     comparisons: Vec<Comparison>,
@@ -17,7 +16,6 @@ pub struct Checked {
 
 /// The result of one pipeline or invariant.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Comparison {
     /// What was compared.
     #[serde(flatten)]
@@ -32,7 +30,6 @@ pub struct Comparison {
 
 /// The ends of a pipeline. One follows another if its `from` is in the other's `to`.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Route {
     /// The input topic, or a name for the source.
     pub from: String,
@@ -45,8 +42,6 @@ pub struct Route {
 /// What was compared. An `input` is a topic or a source, and an `output` is a name such as `payments.order_id`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the enum's comment describes the fields")]
 pub enum Subject {
     /// The ids of inputs and outputs. It counts inputs.
     Pipeline { input: String, output: String },
@@ -59,7 +54,6 @@ pub enum Subject {
 /// How many inputs, keys or trials were compared, and with which result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Counts {
     /// How many were compared.
     pub total: u64,
@@ -81,7 +75,6 @@ pub struct Counts {
 
 impl Checked {
     /// Empty if the scenario has no pipeline and no invariant.
-    #[must_use]
     pub fn comparisons(&self) -> &[Comparison] {
         &self.comparisons
     }

@@ -13,7 +13,6 @@ const POINTS: usize = 240;
 
 /// The curves of one trial.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Curves {
     /// The trial's seed.
     pub seed: u64,
@@ -51,7 +50,6 @@ pub struct Curves {
 
 impl Curves {
     /// The curves of a record, without a replay command.
-    #[must_use]
     pub fn of(record: &RunRecord) -> Curves {
         let committed = &record.throughput.committed;
         let buckets = committed.len().div_ceil(POINTS).max(1);
@@ -87,13 +85,11 @@ impl Curves {
     }
 
     /// How long the trial was.
-    #[must_use]
     pub fn seconds(&self) -> f64 {
         self.step_seconds * self.throughput.len() as f64
     }
 
     /// Whether all numbers are such as a trial can have.
-    #[must_use]
     pub fn is_valid(&self) -> bool {
         let mut numbers = self
             .throughput
@@ -110,7 +106,6 @@ impl Curves {
     }
 
     /// The first trial with the highest peak lag or, if nobody consumed, with the fewest records.
-    #[must_use]
     pub fn worst(trials: &[Curves]) -> Option<&Curves> {
         let merit = |trial: &Curves| match trial.peak_lag {
             Some(lag) => -(lag as f64),

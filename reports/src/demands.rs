@@ -55,7 +55,6 @@ pub enum Kind {
 /// One respect in which a demand can be stronger or weaker. Times are in milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[expect(missing_docs, reason = "`Dimension::row` names each")]
 pub enum Dimension {
     Duration,
     Period,
@@ -158,7 +157,6 @@ impl Demand {
 
 impl Demands {
     /// The same with new names for some topics and groups, each after its old name.
-    #[must_use]
     pub fn renamed(&self, names: &BTreeMap<&str, &str>) -> Demands {
         let is_separator = |letter: char| !letter.is_alphanumeric() && !"._-".contains(letter);
         let rename = |text: &str| {
@@ -177,7 +175,6 @@ impl Demands {
     }
 
     /// A sentence for each way in which this test is weaker than that of a baseline.
-    #[must_use]
     pub fn weakenings(&self, baseline: &Demands) -> Vec<String> {
         let mut sentences =
             Vec::from_iter(self.shortfalls(baseline).into_iter().map(|(earlier, sentence)| {
@@ -193,7 +190,6 @@ impl Demands {
 
     /// Why `allow` accepts a doubt about the comparison, if it does. An entry that the baseline has too was written for
     /// an earlier change, and must not hide a later weakening.
-    #[must_use]
     pub fn acceptance(&self, baseline: &Demands, is_weaker: bool) -> Option<&String> {
         let reason = self.accepted.get(BASELINE);
         reason.filter(|_| !is_weaker || reason != baseline.accepted.get(BASELINE))
@@ -201,14 +197,12 @@ impl Demands {
 
     /// Whether it has more faults than a baseline, or more load where that has some. A new topic is no harder test of
     /// the others.
-    #[must_use]
     pub fn is_harder_than(&self, baseline: &Demands) -> bool {
         let mut added = baseline.shortfalls(self).into_iter();
         added.any(|(demand, more)| demand.kind == Kind::Fault || demand.kind == Kind::Load && more.is_some())
     }
 
     /// Whether every part of a baseline's system is known to be unchanged.
-    #[must_use]
     pub fn keeps_design_of(&self, baseline: &Demands) -> bool {
         !baseline.design.is_empty() && baseline.design.is_subset(&self.design)
     }

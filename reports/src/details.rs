@@ -71,14 +71,12 @@ pub struct Details {
     #[serde(skip_serializing_if = "Latencies::is_empty")]
     pub steady_latencies: Latencies,
     /// The brokers of each partition at the end, by topic. Only a trial whose timeline is wanted has them.
-    #[doc(hidden)]
     #[serde(skip)]
     pub replicas: BTreeMap<String, Vec<Vec<u32>>>,
 }
 
 /// How often a known weakness of Kafka showed.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct WeaknessCount {
     /// In how many trials.
     pub trials: u64,
@@ -88,7 +86,6 @@ pub struct WeaknessCount {
 
 /// A controlled shutdown that took far longer than a handover of leadership needs. Longer ones sort last.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SlowShutdown {
     /// The time since the node was asked to stop, rounded.
     pub seconds: u64,
@@ -101,7 +98,6 @@ pub struct SlowShutdown {
 
 impl SlowShutdown {
     /// The shutdown of a node, if it lasted for 10 s or more.
-    #[must_use]
     pub fn of(node: &str, time: Duration, is_finished: bool) -> Option<SlowShutdown> {
         (time.as_secs() >= 10).then(|| SlowShutdown {
             seconds: time.as_secs_f64().round() as u64,
@@ -111,7 +107,6 @@ impl SlowShutdown {
     }
 
     /// `the controlled shutdown of broker 1 took 300 s`
-    #[must_use]
     pub fn line(&self) -> String {
         let verb = if self.is_finished {
             "took"
@@ -230,7 +225,6 @@ impl Details {
     }
 
     /// The line beside the verdict that says what was compared.
-    #[must_use]
     pub fn checked_line(&self) -> Option<String> {
         self.checked.as_ref().map(Checked::to_string)
     }
@@ -249,7 +243,6 @@ impl Details {
     }
 
     /// One line for each weakness of Kafka, slow shutdown, error, refused permission and compressed topic.
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let kinds = [
             (&self.failed_sends, "send", "failed"),
@@ -306,7 +299,6 @@ impl Batches {
 
     /// The mean stored size of a record over the mean size of its key and value. Above 1, a batch's overhead exceeds
     /// what compression saves.
-    #[must_use]
     pub fn ratio(&self) -> Option<f64> {
         let stored = self.stored_bytes as f64 / self.records as f64;
         let sent = self.sent_bytes as f64 / self.sent_records as f64;
@@ -368,7 +360,6 @@ impl Coverage {
 
     /// Why a good verdict of these `trials` says less than it seems to, a sentence each. Requirements that were not
     /// checked are not among them.
-    #[must_use]
     pub fn warnings(&self, trials: u64) -> Vec<String> {
         let is_vacuous = trials > 0 && self.without_contract == trials;
         let contract = is_vacuous.then(|| format!("{NO_CONTRACT}: no check of what clients rely on could fail"));

@@ -111,7 +111,6 @@ pub struct Chance {
 
 impl Chance {
     /// From 0 to 1.
-    #[must_use]
     pub fn share(self) -> f64 {
         f64::from(self.failed) / f64::from(self.trials.max(1))
     }

@@ -21,9 +21,6 @@ impl NotText {
 }
 
 /// The text of a file, without its byte order mark.
-///
-/// # Errors
-/// If the file is binary, or has malformed bytes.
 pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     let (text, is_malformed) = decode_with_replacement(bytes)?;
     match text.split_once(char::REPLACEMENT_CHARACTER) {
@@ -33,17 +30,11 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
 }
 
 /// Like [`decode`], but replaces malformed bytes with U+FFFD. They do no harm in a title or a comment.
-///
-/// # Errors
-/// If the file is binary.
 pub fn decode_lossy(bytes: &[u8]) -> Result<String, NotText> {
     Ok(decode_with_replacement(bytes)?.0)
 }
 
 /// Reads and decodes a file.
-///
-/// # Errors
-/// Those of the file system, and [`io::ErrorKind::InvalidData`] for those of [`decode`].
 pub fn read(path: &Path) -> io::Result<String> {
     decode(&fs::read(path)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }

@@ -10,7 +10,6 @@ use crate::numbers::counted;
 /// The derived faults of one scenario. The counts include those of the hunts that this one continues.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FaultTable {
     /// The actions, in the order in which they are shown.
     pub columns: Vec<String>,
@@ -29,7 +28,6 @@ pub struct FaultTable {
 /// One derived fault. Its counts are of the trials in which no other fault overlapped it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct DerivedFault {
     /// Its kind, such as `reply-lost`.
     pub kind: String,
@@ -46,7 +44,6 @@ pub struct DerivedFault {
 /// A count in two parts, so that merging the shards of one corpus does not multiply what they have inherited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Count {
     /// In earlier hunts.
     pub earlier: u64,
@@ -56,7 +53,6 @@ pub struct Count {
 
 impl Count {
     /// Both parts together.
-    #[must_use]
     pub fn total(self) -> u64 {
         self.earlier.saturating_add(self.now)
     }
@@ -109,7 +105,6 @@ impl FaultTable {
     }
 
     /// How much was tried, in one line.
-    #[must_use]
     pub fn headline(&self) -> String {
         let tried = self.tried().count();
         let now = self.tried().filter(|fault| fault.tried.now > 0).count();
@@ -127,7 +122,6 @@ impl FaultTable {
     }
 
     /// The cells of the heading, and then those of each step.
-    #[must_use]
     pub fn rows(&self) -> Vec<Vec<String>> {
         let mut steps: BTreeMap<&str, BTreeMap<&str, (u64, u64)>> = BTreeMap::new();
         for fault in self.faults.values() {
@@ -148,7 +142,6 @@ impl FaultTable {
     }
 
     /// What is left to try, what was left out, and what the settings allowed, a line each.
-    #[must_use]
     pub fn notes(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let left = self.faults.len() - self.tried().count();
@@ -179,7 +172,6 @@ impl FaultTable {
     }
 
     /// The table and its notes for a terminal.
-    #[must_use]
     pub fn text(&self) -> String {
         let rows = self.rows();
         let width = |column: usize| {

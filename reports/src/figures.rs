@@ -14,7 +14,6 @@ use crate::numbers::{counted, is_zero, rounded, wait};
 /// The figures of one trial. Times are simulated seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Figures {
     /// The trial's seed.
     pub seed: u64,
@@ -80,7 +79,6 @@ pub struct Figures {
 /// The figures of one group, or of plain consumers.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct GroupFigures {
     /// The distinct records that it processed per second, in the period of the trial's throughput.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -101,7 +99,6 @@ pub struct GroupFigures {
 /// A time in milliseconds, over the whole trial. A fault can hide a change from the 99th percentile, but not from the
 /// median.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Percentiles {
     /// The median.
     pub p50_ms: f64,
@@ -121,7 +118,6 @@ impl From<&Distribution> for Percentiles {
 /// The figures of one topic.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct TopicFigures {
     /// The longest time, in seconds, for which sends waited or failed while one of its partitions took no write.
     /// Absent in a trial that is judged from the wire, which does not show waiting sends.
@@ -133,7 +129,6 @@ pub struct TopicFigures {
 
 /// A measure in one trial, for the comparison with a baseline.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MeasureValue {
     /// In the measure's unit.
     pub value: f64,
@@ -149,7 +144,6 @@ pub struct MeasureValue {
 
 /// How long clients took to recover from a fault.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Recovery {
     /// What it was: `kill broker 2`.
     pub fault: String,
@@ -174,7 +168,6 @@ pub struct Recovery {
 /// Why a recovery was not seen to its end under load.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Unfinished {
     /// The scenario's `duration` was over.
     LoadEnded,
@@ -200,7 +193,6 @@ pub enum Unfinished {
 
 /// One of the headline figures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Figure {
     /// [`Figures::useful_throughput`], or [`Figures::throughput`] in older files.
     Throughput,
@@ -220,7 +212,6 @@ impl Eq for SeedFigures {}
 
 /// A figure over the seeds that have it.
 #[derive(Clone, Copy, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Spread {
     /// The median.
     pub median: f64,
@@ -237,7 +228,6 @@ impl Figure {
     pub const ALL: [Figure; 3] = [Figure::Throughput, Figure::PeakLag, Figure::Recovery];
 
     /// Its name in tables.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Figure::Throughput => "throughput",
@@ -247,7 +237,6 @@ impl Figure {
     }
 
     /// Its unit.
-    #[must_use]
     pub fn unit(self) -> &'static str {
         match self {
             Figure::Throughput => "records/s",
@@ -257,13 +246,11 @@ impl Figure {
     }
 
     /// Whether a higher value is the better one.
-    #[must_use]
     pub fn is_higher_better(self) -> bool {
         self == Figure::Throughput
     }
 
     /// A value with a short unit: `29.8/s`, `1,204`, `13.5 s`, `2.5 h`.
-    #[must_use]
     pub fn show(self, value: f64) -> String {
         let number = rounded(value);
         match self {
@@ -279,7 +266,6 @@ impl Figures {
     pub const DEFINITIONS: u32 = 2;
 
     /// The value of a figure, if the trial has it.
-    #[must_use]
     pub fn get(&self, figure: Figure) -> Option<f64> {
         match figure {
             Figure::Throughput => self.useful_throughput.or(self.throughput),
@@ -289,7 +275,6 @@ impl Figures {
     }
 
     /// Whether clients recovered from every fault. If not, [`Figure::Recovery`] is a lower bound.
-    #[must_use]
     pub fn is_recovered(&self) -> bool {
         self.recoveries.iter().all(|recovery| recovery.is_recovered)
     }
@@ -297,7 +282,6 @@ impl Figures {
 
 impl Recovery {
     /// The recovery from `fault`, which began at `at`.
-    #[must_use]
     pub fn new(fault: &str, at: f64, seconds: f64, is_recovered: bool) -> Recovery {
         Recovery {
             fault: fault.to_owned(),
@@ -309,7 +293,6 @@ impl Recovery {
     }
 
     /// Why the recovery is unfinished, and what to change in the scenario to see all of it.
-    #[must_use]
     pub fn advice(&self) -> Option<String> {
         if self.is_recovered {
             return None;
@@ -367,13 +350,11 @@ impl SeedFigures {
     pub const SEEDS: usize = 1_000;
 
     /// Whether no trial has figures, as in hunts and in older files.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// The figures of each trial.
-    #[must_use]
     pub fn trials(&self) -> &[Figures] {
         &self.0
     }
@@ -385,7 +366,6 @@ impl SeedFigures {
     }
 
     /// Median and range of a figure, if any seed has it.
-    #[must_use]
     pub fn spread(&self, figure: Figure) -> Option<Spread> {
         let mut values: Vec<f64> = self.values(figure).map(|(_, value)| value).collect();
         values.sort_by(f64::total_cmp);
@@ -402,7 +382,6 @@ impl SeedFigures {
     }
 
     /// A figure's median, with its range if seeds differ: `247 (205 to 419)`.
-    #[must_use]
     pub fn text(&self, figure: Figure) -> Option<String> {
         let spread = self.spread(figure)?;
         let [median, min, max] = [spread.median, spread.min, spread.max].map(|value| figure.show(value));
@@ -422,7 +401,6 @@ impl SeedFigures {
     }
 
     /// `throughput 29.8/s · peak lag 247 · recovery 13.5 s`
-    #[must_use]
     pub fn headline(&self) -> Option<String> {
         let part = |figure: Figure| Some(format!("{} {}", figure.name(), self.text(figure)?));
         let mut parts: Vec<String> = Figure::ALL.into_iter().filter_map(part).collect();
@@ -437,7 +415,6 @@ impl SeedFigures {
     }
 
     /// The [advice](Recovery::advice) for the longest unfinished recovery, if there is one.
-    #[must_use]
     pub fn recovery_advice(&self) -> Option<String> {
         let recoveries = self.0.iter().flat_map(|trial| &trial.recoveries);
         let unfinished = recoveries.filter(|recovery| !recovery.is_recovered);
@@ -446,7 +423,6 @@ impl SeedFigures {
 
     /// A line for each fault of the trial with the longest recovery, unless the headline says it all, and one with
     /// advice if a recovery is unfinished.
-    #[must_use]
     pub fn recovery_lines(&self) -> Vec<String> {
         let mut lines = self.fault_lines();
         if let Some(advice) = self.recovery_advice() {

@@ -9,7 +9,6 @@ use crate::table::{Cell, Table};
 
 /// What an engineer would fix. It has no seed, time, offset or instance. Projects commit it, so its words are stable.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Identity {
     /// The name of the check, or else the verdict: `missed` or `inconclusive`.
     pub check: String,
@@ -26,7 +25,6 @@ pub struct Identity {
 /// What a finding costs, the gravest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Harm {
     /// An effect is missing.
     Lost,
@@ -47,7 +45,6 @@ pub enum Harm {
 
 /// A finding as a trial's line of `--json` has it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Identified {
     /// A hash of the identity, which is also in the name of its file.
     pub id: String,
@@ -77,7 +74,6 @@ pub struct Identified {
 
 impl Identified {
     /// Its identity with the former step.
-    #[must_use]
     pub fn former(&self) -> Option<Identity> {
         Some(Identity {
             step: self.former_step.clone()?,
@@ -86,7 +82,6 @@ impl Identified {
     }
 
     /// Whether its identity, or the former one, reads as `title`.
-    #[must_use]
     pub fn has_title(&self, title: &str) -> bool {
         self.identity.to_string() == title || self.former().is_some_and(|former| former.to_string() == title)
     }
@@ -102,7 +97,6 @@ impl Identified {
 
 /// A finding in all trials of a scenario.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FindingRow {
     /// With the most common kind of fault that has led to it.
     #[serde(flatten)]
@@ -118,7 +112,6 @@ pub struct FindingRow {
 /// How a finding compares with those that the project has accepted.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Status {
     /// It is not among them.
     New,
@@ -174,27 +167,22 @@ impl Ranking {
     }
 
     /// The first is the one to look at first.
-    #[must_use]
     pub fn rows(&self) -> &[FindingRow] {
         &self.0
     }
 
     /// The rank of the finding whose identity reads as `title`.
-    #[must_use]
     pub fn position(&self, title: &str) -> Option<usize> {
         self.0.iter().position(|row| row.finding.identity.to_string() == title)
     }
 
     /// `1 new, 2 known, 1 not seen`
-    #[must_use]
     pub fn headline(&self) -> String {
         let count = |status| format!("{} {status}", self.0.iter().filter(|row| row.status == status).count());
         [Status::New, Status::Known, Status::NotSeen].map(count).join(", ")
     }
 
     /// A row for each finding.
-    #[doc(hidden)]
-    #[must_use]
     pub fn table(&self) -> Table {
         let head = [
             "finding", "status", "harm", "check", "pipeline", "program", "step", "fault", "trials",
@@ -226,7 +214,6 @@ impl Ranking {
     }
 
     /// The bugs of libraries and the reasons for accepting findings, a line each.
-    #[must_use]
     pub fn notes(&self) -> Vec<String> {
         let mut ids: BTreeMap<String, Vec<&str>> = BTreeMap::new();
         for FindingRow { finding, .. } in &self.0 {

@@ -27,7 +27,6 @@ impl Span {
     pub const ALL: [Span; 3] = [Span::Publish, Span::EndToEnd, Span::Processed];
 
     /// What people call the latency.
-    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Span::Publish => "publish",
@@ -50,7 +49,6 @@ pub fn add(latencies: &mut Latencies, others: &Latencies) {
 }
 
 /// `publish: p50 2.1 ms · p95 8.5 ms · p99 14 ms · p99.9 80 ms · max 1.2 s`
-#[must_use]
 pub fn line(span: Span, latency: &Distribution) -> String {
     format!("{}: {}", span.name(), latency.percentiles())
 }
@@ -101,19 +99,16 @@ impl Distribution {
     }
 
     /// How many records it has.
-    #[must_use]
     pub fn count(&self) -> u64 {
         self.0.len()
     }
 
     /// The milliseconds in which this share of the records was done; 0 without any.
-    #[must_use]
     pub fn quantile(&self, share: f64) -> f64 {
         self.0.value_at_quantile(share) as f64 / 1e3
     }
 
     /// The usual figures of it.
-    #[must_use]
     pub fn percentiles(&self) -> Percentiles {
         Percentiles {
             count: self.count(),
@@ -165,7 +160,6 @@ impl<'de> Deserialize<'de> for Distribution {
 
 /// The usual figures of a latency. Times in milliseconds.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "they are what they are called")]
 pub struct Percentiles {
     /// How many records were timed.
     pub count: u64,

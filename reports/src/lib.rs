@@ -34,20 +34,18 @@
 
 pub mod account;
 pub mod capacity;
-#[doc(hidden)]
 pub mod chart;
 pub mod checked;
 pub mod curves;
-#[doc(hidden)]
 pub mod demands;
 pub mod details;
 pub mod diagnosis;
-#[doc(hidden)]
 pub mod encoding;
 pub mod escape;
 pub mod faults;
 pub mod figures;
 pub mod findings;
+pub mod html;
 pub mod latency;
 pub mod numbers;
 pub mod openmetrics;
@@ -58,10 +56,9 @@ pub mod plot;
 pub mod record;
 pub mod requirements;
 pub mod run;
-#[doc(hidden)]
 pub mod secrets;
 pub mod summary;
-#[doc(hidden)]
 pub mod table;
+pub mod units;
 pub mod verdict;
 pub mod whole;

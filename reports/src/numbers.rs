@@ -1,7 +1,6 @@
 //! Numbers as people read them.
 
 /// `1234567` as `1,234,567`.
-#[must_use]
 pub fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let head = digits.len() % 3;
@@ -16,7 +15,6 @@ pub fn thousands(number: u64) -> String {
 }
 
 /// Three to four digits: `950`, `9,950`, `12.3 k`, `1.0 M`.
-#[must_use]
 pub fn short(number: u64) -> String {
     match number {
         0..10_000 => thousands(number),
@@ -27,7 +25,6 @@ pub fn short(number: u64) -> String {
 }
 
 /// Bytes in the largest unit of which there is one: `950 B`, `12.3 kB`, `1.0 MB`.
-#[must_use]
 pub fn size(bytes: u64) -> String {
     let units = [("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)];
     match units.iter().find(|(_, factor)| bytes as f64 >= 0.9995 * factor) {
@@ -37,7 +34,6 @@ pub fn size(bytes: u64) -> String {
 }
 
 /// Three decimals at most, and none that are zeros: `0.25`, `12.5`, `1,234`, `1,234.567`.
-#[must_use]
 pub fn decimal(number: f64) -> String {
     let text = format!("{number:.3}");
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
@@ -50,7 +46,6 @@ pub fn decimal(number: f64) -> String {
 
 /// A time with three digits: `0.85 ms`, `12.3 ms`, `86.4 s`, `2.5 min`, `3 d`. Below ten minutes, only whole and half
 /// minutes are given in minutes.
-#[must_use]
 pub fn time(ms: f64) -> String {
     let seconds = three_digits(ms / 1e3);
     if !(60.0..600.0).contains(&seconds) {
@@ -72,7 +67,6 @@ pub(crate) fn wait(seconds: f64) -> String {
 }
 
 /// A time in the largest unit of which there is one. Baselines match measures by names that contain this text.
-#[must_use]
 pub fn time_in_largest_unit(ms: f64) -> String {
     let units = [
         ("d", 86_400_000.0),
@@ -95,7 +89,6 @@ fn three_digits(number: f64) -> f64 {
 }
 
 /// So many a second, in the unit in which that is at least one: `1,234/s`, `2.5/s`, `30/min`, `1.5/h`.
-#[must_use]
 pub fn rate(per_second: f64) -> String {
     let units = [("/s", 1.0), ("/min", 60.0), ("/h", 3_600.0)];
     let fits = units.iter().find(|(_, seconds)| per_second * seconds >= 0.95);
@@ -110,13 +103,11 @@ pub fn rate(per_second: f64) -> String {
 }
 
 /// `1 trial`, `2 trials`.
-#[must_use]
 pub fn counted(number: u64, what: &str) -> String {
     format!("{} {what}{}", thousands(number), if number == 1 { "" } else { "s" })
 }
 
 /// `1 record`, `1.0 M records`.
-#[must_use]
 pub fn counted_short(number: u64, what: &str) -> String {
     format!("{} {what}{}", short(number), if number == 1 { "" } else { "s" })
 }

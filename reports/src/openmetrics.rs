@@ -84,7 +84,6 @@ const RECOVERY: Family = ("recovery_seconds", "Time from the start of a fault to
 
 /// The metrics of any number of trials. `Display` writes the file.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct Exposition {
     /// The format wants all samples of a metric together.
     samples: BTreeMap<Family, String>,
@@ -106,7 +105,6 @@ impl Exposition {
     }
 
     /// How many trials it has.
-    #[must_use]
     pub fn trials(&self) -> usize {
         self.trials.len()
     }

@@ -18,7 +18,6 @@ const LONG_WAIT_SECONDS: f64 = 15.0;
 
 /// Such as `39 lost, as expected`, `nothing lost; recovered in 11 s` or `FAILED: 12 duplicated`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Outcome {
     /// What happened to the records, or why the trials failed.
     pub records: String,
@@ -30,7 +29,6 @@ pub struct Outcome {
 
 /// Chooses the colour of an [`Outcome`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Severity {
     /// No record had an anomaly.
     Clean,
@@ -44,13 +42,11 @@ pub enum Severity {
 
 impl Outcome {
     /// The outcome of one trial.
-    #[must_use]
     pub fn of_record(record: &RunRecord) -> Outcome {
         Outcome::new(record.verdict, &record.details)
     }
 
     /// The outcome of trials that had this verdict.
-    #[must_use]
     pub fn new(verdict: Word, details: &Details) -> Outcome {
         let account = &details.account;
         let mut anomalies = [Count::ANOMALIES, Count::UNPROCESSED].concat();

@@ -13,7 +13,6 @@ const MOST_SHOWN: usize = 10;
 /// What users asked an authorizer for.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Permissions {
     /// What their requests depended on.
     pub needed: BTreeSet<Permission>,
@@ -23,7 +22,6 @@ pub struct Permissions {
 
 /// An operation of a user on a resource, in Kafka's names.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Permission {
     /// The user.
     pub user: String,
@@ -55,13 +53,11 @@ impl Permissions {
     }
 
     /// Whether nobody needed any.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.needed.is_empty()
     }
 
     /// Whether there were too many to keep all.
-    #[must_use]
     pub fn is_truncated(&self) -> bool {
         self.needed.len() >= MOST_KEPT
     }

@@ -13,12 +13,10 @@ use crate::numbers::{counted, is_zero, thousands};
 use crate::table::{Cell, Table};
 
 /// The name of the [`Kind::Fault`] that stands for all drawn faults.
-#[doc(hidden)]
 pub const NEMESIS: &str = "nemesis";
 
 /// Something that the user asked for, and how it ended in one trial or in several.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Requirement {
     /// Where it was asked for.
     pub kind: Kind,
@@ -47,7 +45,6 @@ pub struct Requirement {
 /// The part of one subject in the result of a limit. A limit on a count applies to the sum of all subjects.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct SubjectResult {
     /// Whose part it is.
     pub subject: Subject,
@@ -67,7 +64,6 @@ pub struct SubjectResult {
 /// Where a requirement was asked for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Kind {
     /// A count or a check in `forbid`.
     Forbid,
@@ -102,7 +98,6 @@ pub enum Kind {
 /// How a requirement ended, from good to bad.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Status {
     /// It was put to the test, and held.
     Met,
@@ -121,7 +116,6 @@ pub struct Requirements(Vec<Requirement>);
 
 /// The requirements of several scenarios, each with its scenario's name. That is empty for those of a whole run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct Listing(Vec<(String, Requirement)>);
 
 impl SubjectResult {
@@ -138,27 +132,22 @@ impl SubjectResult {
 
 impl Requirement {
     /// Whether it names this count, or a check whose findings are about the same records.
-    #[doc(hidden)]
-    #[must_use]
     pub fn is_about(&self, count: crate::account::Count) -> bool {
         let check = self.name.split(' ').next().unwrap_or_default();
         self.name == count.key() || count.checks().contains(&check)
     }
 
     /// A requirement that nothing has put to the test yet.
-    #[must_use]
     pub fn open(kind: Kind, name: impl Into<String>) -> Requirement {
         Requirement::new(kind, name).idle("no trial put it to the test")
     }
 
     /// The same, but met.
-    #[must_use]
     pub fn met(self) -> Requirement {
         self.ended(Status::Met, false, String::new())
     }
 
     /// A requirement that was met.
-    #[must_use]
     pub fn new(kind: Kind, name: impl Into<String>) -> Requirement {
         Requirement {
             kind,
@@ -173,25 +162,21 @@ impl Requirement {
     }
 
     /// The same, but missed.
-    #[must_use]
     pub fn missed(self, reason: impl Into<String>) -> Requirement {
         self.ended(Status::Missed, false, reason.into())
     }
 
     /// The same, but not checked: it may have been missed unseen.
-    #[must_use]
     pub fn unknown(self, reason: impl Into<String>) -> Requirement {
         self.ended(Status::NotChecked, false, reason.into())
     }
 
     /// The same, but not checked: nothing put it to the test.
-    #[must_use]
     pub fn idle(self, reason: impl Into<String>) -> Requirement {
         self.ended(Status::NotChecked, true, reason.into())
     }
 
     /// The same, but accepted by the user.
-    #[must_use]
     pub fn accepted(self, reason: impl Into<String>) -> Requirement {
         self.ended(Status::Accepted, false, reason.into())
     }
@@ -206,7 +191,6 @@ impl Requirement {
     }
 
     /// Its kind and its name: `forbid lost`.
-    #[must_use]
     pub fn title(&self) -> String {
         format!("{} {}", self.kind, self.name).trim_end().to_owned()
     }
@@ -236,7 +220,6 @@ impl Requirement {
 
 impl Requirements {
     /// Whether nothing was asked for, or the file is from before 0.11.0.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -252,7 +235,6 @@ impl Requirements {
     }
 
     /// The one of this kind and name.
-    #[must_use]
     pub fn get(&self, kind: Kind, name: &str) -> Option<&Requirement> {
         Some(&self.0[self.position(kind, name).ok()?])
     }
@@ -276,7 +258,6 @@ impl Requirements {
     /// Accepts the doubts that a scenario's `allow` names. `reasons` has the reason for each, by the requirement's title.
     ///
     /// A miss stands, unless it is a weakening's: that only says that the suite has a gap.
-    #[doc(hidden)]
     pub fn accept(&mut self, reasons: &BTreeMap<String, String>) {
         for one in &mut self.0 {
             let is_gap = one.kind == Kind::Weakening && one.status == Status::Missed;
@@ -294,7 +275,6 @@ impl Requirements {
     }
 
     /// Lets other trials decide all that were not checked.
-    #[doc(hidden)]
     pub fn leave_to_other_trials(&mut self) {
         for requirement in &mut self.0 {
             requirement.is_idle = matches!(requirement.status, Status::NotChecked | Status::Accepted);
@@ -315,7 +295,6 @@ impl Requirements {
 
 impl Listing {
     /// The requirements of a single scenario, which need not be named.
-    #[must_use]
     pub fn of(requirements: Requirements) -> Listing {
         let mut listing = Listing::default();
         listing.add("", requirements);
@@ -332,13 +311,11 @@ impl Listing {
         self.0.retain(|(_, one)| !one.is_idle);
     }
 
-    #[must_use]
     pub fn count(&self, status: Status) -> u64 {
         self.0.iter().filter(|(_, one)| one.status == status).count() as u64
     }
 
     /// `not checked: orders: forbid skipped: the scenario has no worker`, for each that was not checked.
-    #[must_use]
     pub fn not_checked_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (scenario, one) in self.0.iter().filter(|(_, one)| one.status == Status::NotChecked) {
@@ -354,7 +331,6 @@ impl Listing {
     }
 
     /// The same, and then how a file accepts such a doubt.
-    #[must_use]
     pub fn not_checked_text(&self) -> Vec<String> {
         let mut doubts = self
             .0
@@ -370,7 +346,6 @@ impl Listing {
     }
 
     /// `1 requirement missed, 2 not checked`, or `3 requirements met` if all were. `None` if there are none.
-    #[must_use]
     pub fn headline(&self) -> Option<String> {
         let all = |count| counted(count, "requirement");
         let [met, accepted] = [Status::Met, Status::Accepted].map(|status| self.count(status));
@@ -385,7 +360,6 @@ impl Listing {
     }
 
     /// `; 1 requirement not checked`, to follow a verdict. It is empty if all were checked.
-    #[must_use]
     pub fn caveat(&self) -> String {
         match self.count(Status::NotChecked) {
             0 => String::new(),
@@ -394,7 +368,6 @@ impl Listing {
     }
 
     /// A table of the worst ones. It is empty if there are none.
-    #[must_use]
     pub fn markdown(&self) -> String {
         /// CI systems limit the size of a page.
         const WORST: usize = 50;

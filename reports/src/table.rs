@@ -9,7 +9,6 @@ use crate::escape;
 
 /// Columns of labels, followed by columns of figures.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Table {
     /// The headings.
     pub head: Vec<String>,
@@ -21,7 +20,6 @@ pub struct Table {
 
 /// A text in a table.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct Cell {
     /// Not escaped.
     pub text: String,
@@ -39,7 +37,6 @@ impl Cell {
     }
 
     /// Makes it stand out if `is_bad`.
-    #[must_use]
     pub fn bad_if(self, is_bad: bool) -> Cell {
         Cell { is_bad, ..self }
     }
@@ -56,7 +53,6 @@ impl Table {
     }
 
     /// Aligned lines for a terminal.
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let mut rows = vec![Vec::from_iter(self.head.iter().map(|text| escape::terminal(text)))];
         for row in &self.rows {
@@ -73,7 +69,6 @@ impl Table {
     }
 
     /// Markdown, with a newline at the end.
-    #[must_use]
     pub fn markdown(&self) -> String {
         let head = Vec::from_iter(self.head.iter().map(|text| escape::markdown(text)));
         let rule = "---|".repeat(self.labels) + &"--:|".repeat(head.len() - self.labels);
@@ -89,7 +84,6 @@ impl Table {
     }
 
     /// An HTML element.
-    #[must_use]
     pub fn html(&self) -> String {
         let class = |column| if column < self.labels { "" } else { " class=\"number\"" };
         let mut text = "<table class=\"counts\">\n<thead><tr>".to_owned();

@@ -62,18 +62,16 @@
 //! # Features
 //! `command` (default) builds the `trial` binary. `plots` draws the files of kept trials as SVG and PNG.
 #![forbid(unsafe_code)]
-
-// The checks find the rules for pipelines at link time.
-use sim_judge as _;
+#![warn(missing_docs)]
 
 #[doc(inline)]
 pub use reports::verdict::Word;
 #[doc(inline)]
-pub use sim_engine::runner::{Happened, History, Judgement, Outcome, Verdict, View};
+pub use sim_events::checks::{Check, Finding, Findings, Ruling};
 #[doc(inline)]
-pub use sim_engine::{Keep, Run, Sweep, Trial};
+pub use sim_runner::trial::{Happened, History, Judgement, Outcome, Verdict, View};
 #[doc(inline)]
-pub use sim_history::verdict::{Check, Finding, Findings, Ruling};
+pub use sim_runner::{Keep, Run, Sweep, Trial};
 #[doc(inline)]
 pub use sim_scenario::{scenario::Scenario, toml_file::error::ScenarioError};
 #[doc(inline)]
@@ -87,68 +85,31 @@ pub use sim_world::program::{
 /// Trials, their outcomes, and the history that user-defined checks read.
 pub mod trial {
     #[doc(inline)]
-    pub use sim_engine::runner::{
-        Happened, History, HistoryEvent, Judgement, Outcome, Partition, Read, Sent, Verdict, View, Wanted, Word,
-        Worked, run,
-    };
-    #[doc(hidden)]
-    pub use sim_engine::runner::{follow, run_with_leak};
+    pub use sim_events::checks::{Clause, Unit, Weakness};
     #[doc(inline)]
-    pub use sim_engine::{Keep, Run, Sweep, Trial};
-    #[doc(inline)]
-    pub use sim_history::history::{
+    pub use sim_events::history::{
         At, Decision, Environment, ProcessOutcome, SimTime, TransactionNumber, TransactionStep, Uid,
     };
     #[doc(inline)]
-    pub use sim_history::verdict::{Clause, Unit, Weakness};
+    pub use sim_runner::trial::{
+        Happened, History, HistoryEvent, Judgement, Outcome, Partition, Read, Sent, Verdict, View, Wanted, Word,
+        Worked, run,
+    };
+    #[doc(inline)]
+    pub use sim_runner::{Keep, Run, Sweep, Trial};
 }
 
-// Internals. They keep the paths under which they were released.
+/// Simulated time, which is also in [`trial`].
+pub mod history {
+    pub use sim_events::history::SimTime;
+}
 
+/// The catalogue of checks, which is also at the top of this crate.
+pub mod verdict {
+    pub use sim_events::checks::Check;
+}
+
+/// The name and text of each file of `scenarios/`, sorted by name.
 #[cfg(feature = "command")]
 #[doc(hidden)]
-pub use sim_command::{self as command, search as hunt};
-#[doc(hidden)]
-pub use sim_engine::observers::{journey, metrics, observation, reached};
-#[doc(hidden)]
-pub use sim_engine::runner::outcome;
-#[doc(hidden)]
-pub use sim_engine::sweep::{self, capacity};
-#[doc(hidden)]
-pub use sim_history::{history, units, verdict};
-#[doc(hidden)]
-pub use sim_scenario::{faults, nearest, nemesis, toml_file};
-#[doc(hidden)]
-pub use sim_world::{gauge, panics, world};
-
-#[doc(hidden)]
-pub mod check {
-    pub use sim_check::{
-        Checks, Contract, Derived, Finish, Judged, MODEL_DEFECT, RULES, RuleInfo, RuleKind, Tier, TopicContract, id_of,
-    };
-}
-
-#[doc(hidden)]
-pub mod scenario {
-    pub use sim_engine::load::files;
-    pub use sim_scenario::scenario::{
-        Aggregate, Aggregation, Backpressure, Bounds, Cases, ClientAuth, Cluster, Command, CommitMode, ConsumerGroup,
-        ConsumerStep, Database, DatabaseKind, Evidence, Expectation, Failure, Filter, Fork, Guarantee, Hardware,
-        ImageName, Invariant, KeyStrategy, Keys, Limits, MainCommand, Match, Measure, Mechanism, NemesisSpec, Network,
-        OddRecords, OnFenced, OutputOrder, Pipeline, ProducerGroup, Profile, ProgramGroup, Query, RateChange,
-        RateCurve, Ready, RecordKeys, RecordSchema, Restart, Scenario, ScheduledStep, Security, SecurityProtocol,
-        SeekTarget, Service, Stub, StubKind, StubResponse, TOP, Template, Time, Timestamps, Topic, TransactionalIds,
-        Transactions, User, Volume, VolumeSource, Weights, WorkerGroup, WorkerProgram, cost, examples, keys, lint,
-        measures, notes, parse, parse_fault, rate_file, samples, schema, validate, write,
-    };
-
-    pub mod shipped {
-        pub use sim_engine::load::shipped::path;
-        #[cfg(feature = "command")]
-        pub use sim_shipped::SHIPPED;
-
-        /// The library without the command has no scenarios.
-        #[cfg(not(feature = "command"))]
-        pub const SHIPPED: &[(&str, &str)] = &[];
-    }
-}
+pub const SHIPPED: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/shipped.rs"));

@@ -1,4 +1,4 @@
-//! The `trial` command. Its verbs are in the crate `sim-command`.
+//! The `trial` command. Its subcommands are in the crate `sim-cli`.
 
 use core::alloc::{GlobalAlloc, Layout};
 use core::ffi::{c_int, c_long, c_void};
@@ -78,5 +78,5 @@ fn main() -> std::process::ExitCode {
     mi_option_set_default(MAX_OBJECT_SIZE, 4 << 10);
     // A collection visits every page, which in a large trial takes long and frees little.
     mi_option_set_default(COLLECT_INTERVAL, 100_000);
-    sim::command::main()
+    sim_cli::main(sim::SHIPPED)
 }

@@ -6,9 +6,9 @@
 
 use std::time::{Duration, Instant};
 
-use sim::scenario::parse::parse;
 use sim::trial::{Wanted, run};
-use sim::verdict::Check;
+use sim_events::checks::Check;
+use sim_scenario::scenario::parse::parse;
 
 /// The allocator of the `trial` command, so that the figures are its own.
 #[global_allocator]

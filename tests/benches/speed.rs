@@ -7,9 +7,9 @@ use std::path::Path;
 
 use divan::Bencher;
 use divan::counter::ItemsCount;
-use sim::scenario::Scenario;
-use sim::scenario::files;
 use sim::trial::{Wanted, run};
+use sim_runner::load::files;
+use sim_scenario::scenario::Scenario;
 
 /// The allocator of the `trial` command, so that the figures are its own.
 #[global_allocator]
@@ -88,5 +88,5 @@ fn bare_events(bencher: Bencher) {
     const MESSAGES: u64 = 1_000_000;
     bencher
         .counter(ItemsCount::new(MESSAGES))
-        .bench_local(|| sim::world::ping_pong(MESSAGES));
+        .bench_local(|| sim_world::world::ping_pong(MESSAGES));
 }

@@ -21,5 +21,5 @@ export CHROMIUM ROOT=$root
 
 # Node looks for packages beside the sources.
 rm -rf "$work"/{*.js,page,reports}
-cp -r "$browser"/*.js "$root/reports/html/page" "$work"
+cp -r "$browser"/*.js "$root/reports/page" "$work"
 cd "$work"

@@ -11,7 +11,7 @@ import pytest
 from harness import HERE, INSTALLED, ROOT, TRIAL
 
 COLLECTION = ROOT / "scenarios/programs/bugs"
-KINDS_TABLE = (ROOT / "sim/programs/derived/src/kinds.rs").read_text()
+KINDS_TABLE = (ROOT / "sim/hunt/src/derived/kinds.rs").read_text()
 KINDS = set(re.findall(r'(?m)^ +\w+ +"([a-z-]+)" .*;$', KINDS_TABLE))
 # The kinds depend on a service's shape: topic to topic, topic to HTTP server, HTTP to topic, and topic to disk.
 SERVICES = {"pool": ["--odd-inputs=missing-keys,duplicates"], "indexer": [], "intake": [], "ledger": []}

@@ -15,7 +15,7 @@ use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{Compression, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp};
 use bytes::Bytes;
 use codecs::CODECS;
-use sim::world::Disk;
+use sim_world::world::Disk;
 
 use crate::replica::{PARTITION, Replica, files_on};
 

@@ -30,9 +30,6 @@ pub struct DataFolder {
 
 impl DataFolder {
     /// Opens the folder, which has to be there, and removes what an interrupted [`DiskOp::Replace`] has left in it.
-    ///
-    /// # Errors
-    /// When it cannot be read.
     pub fn open(path: impl Into<PathBuf>) -> io::Result<DataFolder> {
         let path = path.into();
         for file in files_in(&path)? {
@@ -49,9 +46,6 @@ impl DataFolder {
     }
 
     /// Carries out an operation. `None` if it has succeeded and is one that is not answered.
-    ///
-    /// # Errors
-    /// When it fails, or any before it has.
     pub fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError> {
         if let Some(error) = self.failure {
             return Err(error);

@@ -18,7 +18,6 @@ pub fn assert_keeps_fields(old: &Value, new: &Value) {
 }
 
 /// The paths of the fields of `old` that `new` lacks, or has with another type.
-#[must_use]
 pub fn lost_fields(old: &Value, new: &Value) -> Vec<String> {
     let mut lost = Vec::new();
     compare("", old, new, false, &mut lost);

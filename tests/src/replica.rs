@@ -11,7 +11,7 @@ use broker_core::trace::TruncationCause;
 use broker_core::types::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicId, TopicPartition};
 use bytes::Bytes;
 use codecs::CODECS;
-use sim::world::Disk;
+use sim_world::world::Disk;
 
 /// Whose log it is.
 pub const PARTITION: TopicPartition = TopicPartition {
@@ -22,9 +22,6 @@ pub const PARTITION: TopicPartition = TopicPartition {
 /// Carries out the operations of a log.
 pub trait Storage {
     /// `None` if the operation has succeeded and is one that is not answered.
-    ///
-    /// # Errors
-    /// When it fails, or any before it has.
     fn carry_out(&mut self, what: DiskOp) -> Result<Option<DiskReply>, DiskError>;
 }
 
@@ -137,15 +134,11 @@ impl<S: Storage> Replica<S> {
     }
 
     /// What the wall clock shows.
-    #[must_use]
     pub fn wall(&self) -> Timestamp {
         self.now.wall
     }
 
     /// What a consumer gets that has read up to `from`.
-    ///
-    /// # Errors
-    /// As the log gives them.
     pub fn fetch(&mut self, from: Offset, max_bytes: u64) -> Result<Vec<RecordBatch>, ErrorCode> {
         match self.log.read(from, self.log.log_end_offset(), max_bytes) {
             Ok(Read::Batches(batches)) => Ok(batches),

@@ -5,12 +5,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
-/// The data of a report, as `reports/html/page/data.d.ts` describes it.
+/// The data of a report, as `reports/page/data.d.ts` describes it.
 pub struct Report(pub Value);
 
 impl Report {
     /// The report in a trial's folder. Like a browser, this takes the data to end at the first `</script`.
-    #[must_use]
     pub fn read(folder: &Path) -> Report {
         let page = fs::read_to_string(folder.join("report.html")).expect("a report");
         let (_, rest) = page.split_once("id=\"data\">").expect("its data");
@@ -19,14 +18,12 @@ impl Report {
     }
 
     /// Every event as `node: text`.
-    #[must_use]
     pub fn events(&self) -> Vec<String> {
         let count = list(&self.0["timeline"]["events"]["time"]).len();
         (0..count).map(|event| self.event(&event.into())).collect()
     }
 
     /// The event with this index as `node: text`.
-    #[must_use]
     pub fn event(&self, event: &Value) -> String {
         let timeline = &self.0["timeline"];
         let column = |name: &str| &timeline["events"][name][index(event)];
@@ -36,20 +33,17 @@ impl Report {
     }
 
     /// The name of the node with this index.
-    #[must_use]
     pub fn node(&self, node: &Value) -> &str {
         text(&self.0["timeline"]["nodes"][index(node)]["name"])
     }
 
     /// The events that the witness of the deciding finding points to.
-    #[must_use]
     pub fn witness(&self) -> Vec<String> {
         let lines = list(&self.0["findings"][0]["witness"]).iter();
         lines.map(|line| self.event(&line["event"])).collect()
     }
 
     /// The events of the messages that led to the witnesses.
-    #[must_use]
     pub fn causes(&self) -> Vec<String> {
         let messages = &self.0["timeline"]["messages"];
         let causes = list(&messages["witness"]).iter();
@@ -57,14 +51,12 @@ impl Report {
     }
 
     /// One field of each object in a list of the data.
-    #[must_use]
     pub fn each(&self, name: &str, field: &str) -> Vec<&str> {
         list(&self.0[name]).iter().map(|one| text(&one[field])).collect()
     }
 }
 
 /// The value as a list.
-#[must_use]
 pub fn list(value: &Value) -> &[Value] {
     value.as_array().expect("a list")
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Trial};
-use sim::verdict::{Check, Word};
+use sim_events::checks::{Check, Word};
 
 const CLUSTER: &str = r#"
 duration = "5s"

@@ -2,9 +2,9 @@
 
 use reports::figures::Unfinished;
 use reports::record::Measured;
-use sim::scenario::parse::parse;
 use sim::trial::{Outcome, Wanted, run};
-use sim::verdict::Check;
+use sim_events::checks::Check;
+use sim_scenario::scenario::parse::parse;
 
 /// Records arrive from 60 s to 90 s. Before that, the group is idle for long enough to scale to zero.
 fn text(head: &str, workers: &str, autoscale: &str) -> String {

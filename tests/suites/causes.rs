@@ -1,8 +1,8 @@
 //! The cause of a counted record is the one whose removal would have saved it. Each case is run again without it.
 
 use reports::account::{Account, Amount, Cause, Count};
-use sim::scenario::parse::parse;
 use sim::trial::{Wanted, run};
+use sim_scenario::scenario::parse::parse;
 
 use crate::seeded::for_seeds;
 

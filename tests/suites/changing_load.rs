@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use sim::scenario::files::load_one;
-use sim::scenario::write::to_toml;
 use sim::trial::{History, Trial};
+use sim_runner::load::files::load_one;
+use sim_scenario::scenario::write::to_toml;
 
 fn scenario(measures: &str, producers: &str) -> String {
     format!(

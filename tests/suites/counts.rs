@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
 
 use reports::account::{Account, Amount, Count};
-use sim::history::Uid;
-use sim::scenario::Scenario;
-use sim::scenario::parse::parse;
 use sim::trial::{History, Keep, Outcome, Trial, Wanted};
-use sim::verdict::Check;
+use sim_events::checks::Check;
+use sim_events::history::Uid;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
 
 const SHOP: &str = r#"duration = "30s"
 cluster = { version = "4.4", config = { "offsets.topic.num.partitions" = 1, "share.coordinator.state.topic.num.partitions" = 1 } }

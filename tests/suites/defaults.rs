@@ -2,10 +2,10 @@
 
 use reports::account::Count;
 use reports::requirements::Status;
-use sim::scenario::parse::parse;
-use sim::scenario::write::to_toml;
-use sim::scenario::{CommitMode, Scenario};
 use sim::trial::{Outcome, Wanted};
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::write::to_toml;
+use sim_scenario::scenario::{CommitMode, Scenario};
 
 const NEW_PARTITIONS: &str = "{ at = '20s', create_partitions = { topic = 'orders', partitions = 4 } }";
 const EARLIEST: &str = "consumer = { 'auto.offset.reset' = 'earliest' }";

@@ -18,10 +18,12 @@ use std::thread;
 use std::time::SystemTime;
 
 use libtest_mimic::{Failed, Trial};
-use sim::faults::registry;
 use sim::program::{ProducerConfig, ProducerRecord};
-use sim::scenario::{Scenario, files};
-use sim::trial::{Keep, Wanted, run, run_with_leak};
+use sim::trial::{Keep, Wanted, run};
+use sim_runner::load::files;
+use sim_runner::trial::run_with_leak;
+use sim_scenario::faults::registry;
+use sim_scenario::scenario::Scenario;
 
 /// Set in the second process: the leak to plant, or `none`.
 const CHILD: &str = "TRIAL_DETERMINISM_CHILD";

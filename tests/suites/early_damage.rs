@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use libtest_mimic::{Failed, Trial};
-use sim::scenario::parse::parse;
+use reports::units;
 use sim::trial::{Wanted, run};
-use sim::units;
-use sim::verdict::{CAUGHT, Caught};
+use sim_events::checks::{CAUGHT, Caught};
+use sim_scenario::scenario::parse::parse;
 use toml::{Table, Value};
 
 /// By then the cluster has recovered from the damage.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Trial};
-use sim::verdict::Word;
+use sim_events::checks::Word;
 
 const SCENARIO: &str = r#"
 duration = "20s"

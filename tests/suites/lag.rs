@@ -2,8 +2,8 @@
 
 use broker_core::random::Random;
 use reports::account::Amount;
-use sim::scenario::parse::parse;
 use sim::trial::{Wanted, run};
+use sim_scenario::scenario::parse::parse;
 
 use crate::seeded::for_seeds;
 

@@ -39,5 +39,3 @@ mod traces;
 mod triggers;
 mod verify;
 mod wire_latency;
-#[cfg(unix)]
-mod wrapper;

@@ -1,8 +1,8 @@
 //! Trials of hours and days. The checks pack what they know of old records, and still judge them.
 
-use sim::scenario::parse::parse;
 use sim::trial::{Outcome, Wanted};
-use sim::verdict::{Check, Finding, Word};
+use sim_events::checks::{Check, Finding, Word};
+use sim_scenario::scenario::parse::parse;
 
 fn run(text: &str) -> Outcome {
     let scenario = parse("long", "long.toml", text).unwrap().scenario;
@@ -116,7 +116,7 @@ processing = "400ms"
 consumer = { "max.poll.records" = 5, "max.partition.fetch.bytes" = 20000 }
 "#;
     let scenario = parse("long", "long.toml", text).unwrap().scenario;
-    assert!(sim::scenario::cost::estimate(&scenario).events > 1_000_000);
+    assert!(sim_scenario::scenario::cost::estimate(&scenario).events > 1_000_000);
     let outcome = sim::trial::run(&scenario, 0, Wanted::files());
     assert_eq!(outcome.judgement.word, Word::Violation);
     let found_at = finding(&outcome, Check::DeletedUnread).unwrap().at.time.seconds();

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::scenario::Scenario;
-use sim::scenario::parse::parse;
 use sim::trial::{Wanted, run};
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
 use tests::ordinary;
 
 use crate::seeded::for_seeds;
@@ -114,7 +114,7 @@ fn a_file_with_an_autoscaler_that_had_a_false_alarm() {
         Wanted::default(),
     );
     outcome.assert_as_expected();
-    assert!(outcome.findings.allowed(sim::verdict::Check::TerminalOutcome) > 0);
+    assert!(outcome.findings.allowed(sim_events::checks::Check::TerminalOutcome) > 0);
 }
 
 /// Probes lift the lag of a group at zero above its threshold. A worker that commits before processing gives records

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use sim::program::{AcksSetting, AutoOffsetReset, ConsumerConfig, Env, Instances, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Run, Trial, Verdict};
-use sim::verdict::Check;
+use sim_events::checks::Check;
 
 /// Sends an order every so often for as long as it may, and does not wait for answers.
 async fn shop(env: Env, config: ProducerConfig, pause: Duration) {

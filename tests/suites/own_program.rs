@@ -39,7 +39,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use sim::program::{ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Verdict};
-use sim::verdict::Check;
+use sim_events::checks::Check;
 
 /// The same program with a mistake: it commits before it works.
 async fn hasty(env: Env) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, Instances, ProducerConfig, ProducerRecord};
 use sim::trial::{Happened, Keep, Trial, Verdict};
-use sim::verdict::Check;
+use sim_events::checks::Check;
 
 const STAGE: &str = "duration = \"10s\"\ncluster = { brokers = 3, config = { \"offsets.topic.num.partitions\" = 4 } }\n\
                      topics = [{ name = \"orders\", partitions = 2 }]\n";

@@ -4,10 +4,11 @@ use std::ops::Range;
 
 use libtest_mimic::{Failed, Trial};
 use rayon::prelude::*;
-use sim::scenario::files::load_one;
-use sim::scenario::{Evidence, Scenario, shipped};
 use sim::trial::{Verdict, Wanted, run};
-use sim::verdict::{CAUGHT, Caught, Check};
+use sim_events::checks::{CAUGHT, Caught, Check};
+use sim_runner::load::files::load_one;
+use sim_runner::load::shipped;
+use sim_scenario::scenario::{Evidence, Scenario};
 
 const SEEDS_WITH: u64 = 200;
 const SEEDS_WITHOUT: u64 = 10;

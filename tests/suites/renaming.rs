@@ -2,10 +2,10 @@
 
 use broker_core::random::Random;
 use reports::account::Count;
-use sim::scenario::parse::parse;
-use sim::scenario::write::to_toml;
-use sim::toml_file::writer::quoted;
 use sim::trial::{Wanted, Word, run};
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::write::to_toml;
+use sim_scenario::toml_file::writer::quoted;
 
 use crate::seeded::for_seeds;
 
@@ -81,7 +81,7 @@ fn judge(story: &str, names: &Names, seed: u64) -> (Word, Vec<(Count, u64)>) {
     } else {
         quoted(group)
     };
-    let coordinator = sim::faults::Target::CoordinatorOf(group.clone());
+    let coordinator = sim_scenario::faults::Target::CoordinatorOf(group.clone());
     let mut text = format!("{SCENARIO}{story}");
     for (placeholder, value) in [
         ("TOPIC", topic.clone()),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use broker_core::types::{Offset, PartitionIndex};
 use sim::program::{AutoOffsetReset, ConsumerConfig, Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Keep, Trial};
-use sim::verdict::Word;
+use sim_events::checks::Word;
 
 const SCENARIO: &str = r#"
 settle = "20s"

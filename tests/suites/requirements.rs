@@ -2,8 +2,8 @@
 
 use reports::account::Count;
 use reports::requirements::{Kind, Status};
-use sim::scenario::parse::parse;
 use sim::trial::{Keep, Outcome, Trial, Wanted, Word};
+use sim_scenario::scenario::parse::parse;
 
 use crate::seeded::for_seeds;
 
@@ -199,7 +199,7 @@ fn a_rust_test_fails_on_a_forbidden_count() {
 
 #[test]
 fn no_count_has_the_name_of_a_check() {
-    for name in sim::verdict::Check::names() {
+    for name in sim_events::checks::Check::names() {
         assert_eq!(Count::from_name(name), None);
     }
 }

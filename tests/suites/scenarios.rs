@@ -10,9 +10,9 @@ use std::{env, fs};
 
 use libtest_mimic::{Failed, Trial};
 use serde_json::Value;
-use sim::reached::Mark;
-use sim::scenario::cost::estimate;
-use sim::scenario::files;
+use sim_runner::load::files;
+use sim_runner::observers::reached::Mark;
+use sim_scenario::scenario::cost::estimate;
 
 /// What the scenarios must reach, so that their checks have something to judge.
 const WANTED: &str = include_str!("scenarios.reached");

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use jsonschema::{Validator, draft202012};
 use proptest::prelude::*;
+use reports::units;
 use serde_json::Value;
-use sim::faults::target;
-use sim::scenario::examples::FULL;
-use sim::scenario::files::load_one;
-use sim::scenario::parse::parse;
-use sim::scenario::schema::schema;
-use sim::units;
+use sim_runner::load::files::load_one;
+use sim_scenario::faults::target;
+use sim_scenario::scenario::examples::FULL;
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::schema::schema;
 
 /// What every case below stands on.
 const BASE: &str = "[[topics]]\nname = \"orders\"\n\n[[producers]]\nname = \"app\"\ntopic = \"orders\"\nrate = 10\n\n\

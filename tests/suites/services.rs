@@ -8,7 +8,7 @@ use sim::program::{
     AutoOffsetReset, ConsumerClient, ConsumerConfig, ConsumerRecord, Env, ProducerConfig, ProducerRecord,
 };
 use sim::trial::{Keep, Outcome, Trial};
-use sim::verdict::{Check, Clause, Word};
+use sim_events::checks::{Check, Clause, Word};
 
 const CLUSTER: &str = r#"
 duration = "10s"

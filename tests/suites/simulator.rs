@@ -28,7 +28,7 @@ fn long(suite: Vec<Trial>) -> Vec<Trial> {
 
 fn main() -> ExitCode {
     if std::env::var_os(scenarios::AS_COMMAND).is_some() {
-        return sim::command::main();
+        return sim_cli::main(sim::SHIPPED);
     }
     if determinism::run_if_child() || reproducible::run_if_child() {
         return ExitCode::SUCCESS;

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use sim::scenario::{Scenario, files};
 use sim::trial::{Wanted, run};
-use sim::verdict::Clause;
+use sim_events::checks::Clause;
+use sim_runner::load::files;
+use sim_scenario::scenario::Scenario;
 
 /// Each of `situations` is a coverage mark, or `FIRST, then SECOND` for two in a row on one node.
 fn assert_reaches(name: &str, situations: &[&str]) {
@@ -138,7 +139,7 @@ fn swarms_draw_their_features_independently() {
         let mut missing = BTreeSet::from_iter((0..4).flat_map(|one| (0..one).map(move |other| (one, other))));
         for seed in 0..2000 {
             let case = swarm.case(seed);
-            let plan = sim::nemesis::plan(&case, seed);
+            let plan = sim_scenario::nemesis::plan(&case, seed);
             let has = |kind| plan.iter().any(|planned| planned.fault.entry().key.name == kind);
             let features = [
                 !case.cluster.zones.is_empty(),

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use broker_core::trace::{self, Event};
 use broker_core::types::{LeaderEpoch, NodeId};
-use sim::history::{At, Entry, Environment, Observer, SimTime, What};
-use sim::scenario::{Scenario, parse};
-use sim::{nemesis, world};
+use sim_events::history::{At, Entry, Environment, Observer, SimTime, What};
+use sim_scenario::nemesis;
+use sim_scenario::scenario::{Scenario, parse};
+use sim_world::world;
 
 const SEEDS: u32 = 24;
 

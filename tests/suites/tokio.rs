@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use sim::history::SimTime;
 use sim::program::{Env, ProducerConfig, ProducerRecord};
 use sim::trial::{Outcome, Trial};
+use sim_events::history::SimTime;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::time::{interval, sleep, timeout};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use sim::scenario::Scenario;
-use sim::scenario::parse::parse;
 use sim::trial::{Verdict, Wanted, run};
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
 
 /// A leader is killed after 10 s: another is elected when its session of 3 s is over, and one of two workers that the
 /// group of 6 partitions has is killed after 20 s.

@@ -20,7 +20,6 @@ const CLIENT_ADDRESS: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
 /// The settings of the authorizer.
 #[derive(Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Authorizer {
     /// Kafka's `super.users`, without `User:`.
     pub super_users: Vec<String>,
@@ -34,7 +33,6 @@ pub struct Authorizer {
 
 impl Authorizer {
     /// Whether these ACLs let the user perform the operation on the resource of this type and name.
-    #[must_use]
     pub fn allows(&self, acls: &Acls, user: &str, operation: Operation, resource: (ResourceType, &str)) -> bool {
         if self.is_super_user(user) {
             return true;
@@ -82,7 +80,6 @@ impl Authorizer {
 }
 
 /// Whether the permission for `granted` is also one for `wanted`.
-#[must_use]
 pub fn implies(granted: Operation, wanted: Operation) -> bool {
     use Operation::*;
     granted == wanted

@@ -128,7 +128,6 @@ impl AutoTopics {
 
 impl NewTopic {
     /// The topic in which coordinators of this type keep their state, as a broker with this config creates it.
-    #[must_use]
     pub fn internal(coordinator: CoordinatorType, config: &BrokerConfig) -> NewTopic {
         match coordinator {
             CoordinatorType::Group => NewTopic::new(

@@ -106,9 +106,6 @@ impl Lifecycle {
     }
 
     /// Sends what is due to the controller. `applied` is the end of the metadata that this broker has applied.
-    ///
-    /// # Errors
-    /// When the time for the first registration is up.
     #[inline]
     pub fn drive(&mut self, ctx: &mut Context<'_>, leader: Option<NodeId>, applied: Offset) -> Result<(), HaltReason> {
         let now = ctx.now;

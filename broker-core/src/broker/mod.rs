@@ -100,7 +100,6 @@ enum State {
 
 impl Broker {
     /// A node that starts at `now` with whatever its disk holds: its first output asks for the list of files.
-    #[must_use]
     pub fn new(now: Now, server: Server, config: BrokerConfig, quirks: Quirks, mut rng: Random) -> Broker {
         let mut out = Outbox::with_set_up_timeout(
             millis(config.socket_connection_setup_timeout_ms),
@@ -139,7 +138,6 @@ impl Broker {
 
     /// Makes the node authorize every request. Call it before the first input. The host must log the connections
     /// between nodes in as [`INTERNAL_USER`](crate::types::acl::INTERNAL_USER), or as another super user.
-    #[must_use]
     pub fn with_authorizer(mut self, authorizer: Option<Authorizer>) -> Broker {
         if authorizer.is_some() && self.identity.quirks.serves_before_acls {
             self.out.listen(true);

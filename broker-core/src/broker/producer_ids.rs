@@ -48,9 +48,6 @@ impl ProducerIds {
     }
 
     /// The next id of the block.
-    ///
-    /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS if there is none. The next [`ProducerIds::drive`] asks for a block.
     pub fn take(&mut self) -> Result<ProducerId, ErrorCode> {
         self.is_wanted = self.left == 0;
         if self.is_wanted {

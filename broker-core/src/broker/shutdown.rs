@@ -97,9 +97,6 @@ impl Running {
     }
 
     /// Takes the next steps that are possible.
-    ///
-    /// # Errors
-    /// [`HaltReason::Stopped`] when everything is in order.
     #[cold]
     pub(super) fn continue_shutdown(&mut self, ctx: &mut Context<'_>) -> Result<(), HaltReason> {
         if let Some(Shutdown::LeadersMove { give_up_at }) = &self.shutdown {

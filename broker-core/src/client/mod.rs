@@ -21,7 +21,6 @@ pub mod consumer;
 mod metadata;
 mod network;
 pub mod producer;
-#[doc(hidden)]
 pub mod share;
 
 pub use consumer::Consumer;

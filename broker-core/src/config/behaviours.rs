@@ -16,7 +16,6 @@ macro_rules! behaviours {
     ) => {
         /// Something that some libraries do, and Java's client does not.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        #[non_exhaustive]
         pub enum Behaviour { $($(#[doc = $meaning])* $name,)* $($(#[doc = $summary])* $restated,)* }
 
         impl Behaviour {
@@ -24,7 +23,6 @@ macro_rules! behaviours {
             pub const ALL: &'static [Behaviour] = &[$(Behaviour::$name,)* $(Behaviour::$restated,)*];
 
             /// What it means, in sentences.
-            #[must_use]
             pub const fn meaning(self) -> &'static str {
                 match self {
                     $(Behaviour::$name => concat!($($meaning),*).trim_ascii(),)*
@@ -33,7 +31,6 @@ macro_rules! behaviours {
             }
 
             /// Whether it only names rows of the table of errors.
-            #[must_use]
             pub const fn is_of_errors(self) -> bool {
                 matches!(self, $(Behaviour::$restated)|*)
             }
@@ -41,7 +38,6 @@ macro_rules! behaviours {
 
         impl Library {
             /// Whether the library behaves in this way.
-            #[must_use]
             #[inline]
             pub const fn has(self, behaviour: Behaviour) -> bool {
                 match behaviour {

@@ -21,13 +21,11 @@ pub enum CleanupPolicy {
 
 impl CleanupPolicy {
     /// Whether age and size end the time of a record.
-    #[must_use]
     pub fn deletes(self) -> bool {
         matches!(self, CleanupPolicy::Delete | CleanupPolicy::CompactAndDelete)
     }
 
     /// Whether a later record of the same key does.
-    #[must_use]
     pub fn compacts(self) -> bool {
         matches!(self, CleanupPolicy::Compact | CleanupPolicy::CompactAndDelete)
     }

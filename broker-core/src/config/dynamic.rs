@@ -100,7 +100,6 @@ pub enum DynamicKey {
 
 impl DynamicKey {
     /// `None` for a key that is read-only or unknown.
-    #[must_use]
     pub fn of(key: &str) -> Option<DynamicKey> {
         if let Some((topic_key, _)) = TOPIC_SYNONYMS.iter().find(|(_, keys)| keys[0] == key) {
             Some(DynamicKey::TopicDefault(topic_key))
@@ -120,7 +119,6 @@ pub struct BrokerConfigs(SortedMap<Option<NodeId>, Properties>);
 
 impl BrokerConfigs {
     /// What is set for one broker, or as the cluster default.
-    #[must_use]
     pub fn get(&self, broker: Option<NodeId>) -> &[(String, String)] {
         self.0.get(&broker).map_or(&[], Vec::as_slice)
     }
@@ -139,7 +137,6 @@ impl BrokerConfigs {
     }
 
     /// Only what concerns `broker`.
-    #[must_use]
     pub fn seen_by(&self, broker: NodeId) -> BrokerConfigs {
         let mut seen = self.clone();
         seen.0.retain(|owner, _| owner.is_none_or(|owner| owner == broker));
@@ -153,7 +150,6 @@ impl BrokerConfigs {
     }
 
     /// The bytes per second of a broker's replication throttle.
-    #[must_use]
     pub fn throttled_rate(&self, broker: NodeId, side: ThrottleSide) -> Option<u64> {
         let set = self.layers(Some(broker)).filter(|(key, _)| key == side.rate_key());
         set.last()?.1.parse().ok()
@@ -161,7 +157,6 @@ impl BrokerConfigs {
 
     /// The configs of a topic on `broker`, or on one without configs of its own. `config` has the topic's values over
     /// the file's, which are `file_defaults`.
-    #[must_use]
     pub fn topic_config<'a>(
         &self,
         broker: Option<NodeId>,
@@ -182,7 +177,6 @@ impl BrokerConfigs {
     }
 
     /// Whether a broker has a default of topics that is not from its file.
-    #[must_use]
     pub fn has_topic_defaults(&self, broker: NodeId) -> bool {
         let mut keys = self.layers(Some(broker)).map(|(key, _)| DynamicKey::of(key));
         keys.any(|key| matches!(key, Some(DynamicKey::TopicDefault(_))))
@@ -203,7 +197,6 @@ pub struct ConfiguredTopic<'a> {
 impl ConfiguredTopic<'_> {
     /// Whether the topic has a value of its own for `key`. Topics of a scenario and internal ones are created without a
     /// list of overrides, so a value that differs from the file's counts as one.
-    #[must_use]
     pub fn overrides(&self, key: &str, file_defaults: &TopicConfig) -> bool {
         let fixed: &[&str] = match &*self.name.0 {
             TopicName::CONSUMER_OFFSETS => &["cleanup.policy", "compression.type", "segment.bytes"],
@@ -242,9 +235,6 @@ fn parse_topic_default(version: KafkaVersion, topic_key: &str, text: &str) -> Re
 }
 
 /// The dynamic configs of a broker, or of the cluster if there is none, after `changes`.
-///
-/// # Errors
-/// Why a broker refuses them.
 pub fn change_broker_configs(
     broker: Option<NodeId>,
     properties: Properties,
@@ -254,9 +244,6 @@ pub fn change_broker_configs(
 }
 
 /// As [`change_broker_configs`], with the keys and bounds of `version` in place of the latest.
-///
-/// # Errors
-/// Why a broker refuses them.
 pub fn change_broker_configs_in(
     version: KafkaVersion,
     broker: Option<NodeId>,

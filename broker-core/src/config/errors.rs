@@ -11,7 +11,6 @@ use super::library::Library;
 
 /// A request whose failures the libraries handle differently.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Exchange {
     /// A batch of a producer.
     Produce,
@@ -27,7 +26,6 @@ pub enum Exchange {
 
 /// How a request has failed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Failure {
     /// The response has this error.
     Error(ErrorCode),
@@ -63,12 +61,10 @@ macro_rules! reactions {
     ($($(#[doc = $meaning:literal])* $name:ident,)*) => {
         /// What a library does about a failure.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        #[non_exhaustive]
         pub enum Reaction { $($(#[doc = $meaning])* $name,)* }
 
         impl Reaction {
             /// What it means, in sentences.
-            #[must_use]
             pub const fn meaning(self) -> &'static str {
                 match self { $(Reaction::$name => concat!($($meaning),*).trim_ascii(),)* }
             }
@@ -143,7 +139,6 @@ reactions! {
 
 /// A row of the table of errors.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct ErrorRow {
     /// The request.
     pub exchange: Exchange,
@@ -169,7 +164,6 @@ macro_rules! errors {
 
         impl Library {
             /// What the library does about this failure. `None` if it does what Java's client does.
-            #[must_use]
             #[inline]
             pub const fn on(self, exchange: Exchange, failure: Failure) -> Option<Reaction> {
                 match (exchange, failure, self) {

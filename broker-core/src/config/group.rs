@@ -45,14 +45,12 @@ impl GroupConfig {
     }
 
     /// The least time between two target assignments, if it is among a group's overrides.
-    #[must_use]
     pub fn assignment_interval_ms(overrides: &[(String, String)]) -> Option<u64> {
         let (_, text) = overrides.iter().find(|(key, _)| key == Self::ASSIGNMENT_INTERVAL)?;
         text.parse().ok()
     }
 
     /// The session timeout on a broker with this file.
-    #[must_use]
     pub fn session_timeout(self, broker: &BrokerConfig) -> Duration {
         millis(
             self.session_timeout_ms
@@ -61,7 +59,6 @@ impl GroupConfig {
     }
 
     /// The heartbeat interval on a broker with this file.
-    #[must_use]
     pub fn heartbeat_interval(self, broker: &BrokerConfig) -> Duration {
         millis(
             self.heartbeat_interval_ms
@@ -72,7 +69,6 @@ impl GroupConfig {
 
 impl ShareGroupConfig {
     /// The settings of a group with these overrides, on a broker with this file.
-    #[must_use]
     pub fn of(broker: &BrokerConfig, overrides: &[(String, String)]) -> ShareGroupConfig {
         let mut config = ShareGroupConfig {
             session_timeout_ms: broker.group_share_session_timeout_ms,
@@ -92,9 +88,6 @@ impl ShareGroupConfig {
 }
 
 /// A group's configs and overrides after `changes`, on a controller with the file `broker`.
-///
-/// # Errors
-/// The message for INVALID_CONFIG.
 pub fn change_group_configs(
     broker: &BrokerConfig,
     (mut config, mut overrides): (GroupConfig, Properties),

@@ -12,19 +12,16 @@ impl Limit {
     pub const NONE: Limit = Limit(None);
 
     /// This much.
-    #[must_use]
     pub const fn at(limit: u64) -> Limit {
         Limit(Some(limit))
     }
 
     /// The number, if there is a limit.
-    #[must_use]
     pub fn get(self) -> Option<u64> {
         self.0
     }
 
     /// In another unit, of which one of this one has so many.
-    #[must_use]
     pub fn times(self, units: u64) -> Limit {
         Limit(self.0.map(|limit| limit.saturating_mul(units)))
     }

@@ -17,9 +17,6 @@ macro_rules! quirks {
             pub const ALL: &'static [(&'static str, &'static str)] = &[$(($name, $mechanism),)*];
 
             /// Turns on the quirk called `name`.
-            ///
-            /// # Errors
-            /// When there is none of that name.
             pub fn enable(&mut self, name: &str) -> Result<(), UnknownQuirk> {
                 match name {
                     $($name => self.$field = true,)*

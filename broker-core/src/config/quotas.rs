@@ -24,7 +24,6 @@ impl QuotaKind {
     pub const ALL: [QuotaKind; 2] = [QuotaKind::Produce, QuotaKind::Fetch];
 
     /// Kafka's name of the quota.
-    #[must_use]
     pub fn key(self) -> &'static str {
         match self {
             QuotaKind::Produce => "producer_byte_rate",
@@ -94,13 +93,11 @@ pub struct ByteRates([Option<u64>; 2]);
 
 impl ByteRates {
     /// The quota of this kind.
-    #[must_use]
     pub fn get(self, kind: QuotaKind) -> Option<u64> {
         self.0[kind as usize]
     }
 
     /// The same with one quota set or removed.
-    #[must_use]
     pub fn with(mut self, kind: QuotaKind, rate: Option<u64>) -> ByteRates {
         self.0[kind as usize] = rate;
         self
@@ -131,7 +128,6 @@ pub struct ClientQuotas(SortedMap<QuotaEntity, ByteRates>);
 
 impl ClientQuotas {
     /// The quotas of exactly this entity.
-    #[must_use]
     pub fn of(&self, entity: &QuotaEntity) -> ByteRates {
         self.0.get(entity).copied().unwrap_or_default()
     }
@@ -150,7 +146,6 @@ impl ClientQuotas {
     }
 
     /// The most specific quota of this kind that matches a client.
-    #[must_use]
     #[cold]
     pub fn applying_to(&self, client: &ClientIdentity, kind: QuotaKind) -> Option<Quota> {
         let of_kind = self

@@ -17,7 +17,6 @@ impl Ratio {
     pub const ONE: Ratio = Ratio(WHOLE);
 
     /// `part` of `whole`, which is not 0 and not less.
-    #[must_use]
     pub fn of(part: u64, whole: u64) -> Ratio {
         let millionths = u128::from(part) * u128::from(WHOLE) / u128::from(whole.max(1));
         Ratio(u32::try_from(millionths).unwrap_or(WHOLE).min(WHOLE))

@@ -19,7 +19,6 @@ impl ThrottleSide {
     pub const ALL: [ThrottleSide; 2] = [ThrottleSide::Leader, ThrottleSide::Follower];
 
     /// The broker config with the bytes per second.
-    #[must_use]
     pub const fn rate_key(self) -> &'static str {
         match self {
             ThrottleSide::Leader => "leader.replication.throttled.rate",
@@ -28,7 +27,6 @@ impl ThrottleSide {
     }
 
     /// The topic config with the replicas: `partition:broker,...`, or `*`.
-    #[must_use]
     pub const fn replicas_key(self) -> &'static str {
         match self {
             ThrottleSide::Leader => "leader.replication.throttled.replicas",
@@ -49,7 +47,6 @@ struct List {
 
 impl ThrottledReplicas {
     /// Reads the lists among the overrides of a topic.
-    #[must_use]
     pub fn of(overrides: &[(String, String)]) -> ThrottledReplicas {
         let replica = |item: &str| {
             let (partition, broker) = item.trim().split_once(':')?;
@@ -65,7 +62,6 @@ impl ThrottledReplicas {
     }
 
     /// Whether the replica of `partition` on `broker` counts against that broker's rate.
-    #[must_use]
     #[cold]
     pub fn contains(&self, side: ThrottleSide, partition: PartitionIndex, broker: NodeId) -> bool {
         let list = &self.0[side as usize];
@@ -73,7 +69,6 @@ impl ThrottledReplicas {
     }
 
     /// Whether no replica is listed.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == ThrottledReplicas::default()
     }

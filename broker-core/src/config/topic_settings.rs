@@ -88,7 +88,6 @@ impl TopicSettings {
     pub(crate) const MIN_ISR: &str = "min.insync.replicas";
 
     /// A topic without overrides.
-    #[must_use]
     pub fn new(config: TopicConfig) -> TopicSettings {
         TopicSettings {
             config,
@@ -113,17 +112,11 @@ impl TopicSettings {
     }
 
     /// These settings after `changes`, in the latest version.
-    ///
-    /// # Errors
-    /// The message for INVALID_CONFIG.
     pub fn changed(self, changes: &[(String, ConfigChange)], defaults: &TopicConfig) -> Result<Self, String> {
         self.changed_in(KafkaVersion::LATEST, changes, defaults)
     }
 
     /// The same with the keys and bounds of `version`.
-    ///
-    /// # Errors
-    /// The message for INVALID_CONFIG.
     pub fn changed_in(
         mut self,
         version: KafkaVersion,
@@ -152,9 +145,6 @@ impl TopicSettings {
     }
 
     /// Refuses to set a key that only a later version has.
-    ///
-    /// # Errors
-    /// The message for INVALID_CONFIG.
     pub fn check_version(changes: &[(String, ConfigChange)], version: KafkaVersion) -> Result<(), String> {
         let mut set = changes.iter().filter(|(_, change)| *change != ConfigChange::Delete);
         match set.find(|(key, _)| !version.has_setting(key)) {

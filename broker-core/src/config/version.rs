@@ -8,7 +8,6 @@ use core::str::FromStr;
 ///
 /// Versions have no order on purpose: code asks for a [`Difference`] by its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
-#[non_exhaustive]
 pub enum KafkaVersion {
     /// Kafka 4.1.2.
     #[default]
@@ -23,12 +22,10 @@ macro_rules! differences {
     ($($(#[$doc:meta])* $name:ident since $version:ident;)*) => {
         /// A behaviour that only some versions have.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-        #[non_exhaustive]
         pub enum Difference { $($(#[$doc])* $name,)* }
 
         impl Difference {
             /// The first version that has it.
-            #[must_use]
             pub const fn since(self) -> KafkaVersion {
                 match self { $(Difference::$name => KafkaVersion::$version,)* }
             }
@@ -106,7 +103,6 @@ differences! {
 
 impl Difference {
     /// The one that brings the API with this number. `None` if every version has the API.
-    #[must_use]
     #[inline]
     pub const fn of_api(key: i16) -> Option<Difference> {
         match key {
@@ -116,7 +112,6 @@ impl Difference {
     }
 
     /// The one that brings this modelled setting of a broker or a topic. `None` if every version has the setting.
-    #[must_use]
     pub fn of_setting(key: &str) -> Option<Difference> {
         const OF_SHARE_GROUPS: [&str; 3] = ["group.share.", "share.", "errors.deadletterqueue."];
         match key {
@@ -145,7 +140,6 @@ impl KafkaVersion {
     pub const LATEST: KafkaVersion = KafkaVersion::V4_4;
 
     /// Whether it behaves as `difference` describes.
-    #[must_use]
     #[inline]
     pub const fn has(self, difference: Difference) -> bool {
         self.index() >= difference.since().index()
@@ -161,20 +155,17 @@ impl KafkaVersion {
     }
 
     /// Whether it has the API with this number, of those that Trial implements.
-    #[must_use]
     #[inline]
     pub fn has_api(self, key: i16) -> bool {
         Difference::of_api(key).is_none_or(|difference| self.has(difference))
     }
 
     /// Whether it has this setting of a broker or a topic, of those that Trial models.
-    #[must_use]
     pub fn has_setting(self, key: &str) -> bool {
         Difference::of_setting(key).is_none_or(|difference| self.has(difference))
     }
 
     /// The level of `metadata.version` in a new cluster.
-    #[must_use]
     pub const fn metadata_version(self) -> i16 {
         match self {
             KafkaVersion::V3_9 => 21,
@@ -184,7 +175,6 @@ impl KafkaVersion {
     }
 
     /// The release with which Trial is compared, such as `4.1.2`.
-    #[must_use]
     pub const fn release(self) -> &'static str {
         match self {
             KafkaVersion::V3_9 => "3.9.2",

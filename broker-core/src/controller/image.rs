@@ -120,7 +120,6 @@ impl Hash for BrokerImage {
 
 impl BrokerImage {
     /// Whether it may lead and join ISRs.
-    #[must_use]
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
@@ -165,7 +164,6 @@ pub struct PartitionImage {
 
 impl TopicImage {
     /// What decides which dynamic defaults apply to it.
-    #[must_use]
     pub fn configured(&self) -> ConfiguredTopic<'_> {
         ConfiguredTopic {
             name: &self.name,
@@ -175,7 +173,6 @@ impl TopicImage {
     }
 
     /// Its configs.
-    #[must_use]
     pub fn settings(&self) -> TopicSettings {
         TopicSettings {
             config: self.config.clone(),
@@ -186,7 +183,6 @@ impl TopicImage {
 
 impl PartitionImage {
     /// The record that sets this state.
-    #[must_use]
     pub fn to_record(&self, partition: TopicPartition) -> MetadataRecord {
         MetadataRecord::Partition {
             partition,
@@ -210,9 +206,6 @@ impl PartitionImage {
 
 impl ClusterImage {
     /// Applies the record at `offset`.
-    ///
-    /// # Errors
-    /// Why the record does not fit the state, which is unchanged then.
     pub fn replay(&mut self, offset: Offset, record: &MetadataRecord) -> Result<(), &'static str> {
         match record {
             MetadataRecord::RegisterBroker {
@@ -371,7 +364,6 @@ impl ClusterImage {
     }
 
     /// A partition's state.
-    #[must_use]
     pub fn partition(&self, partition: TopicPartition) -> Option<&PartitionImage> {
         let topic = self.topics.get(&partition.topic)?;
         topic.partitions.get(usize::try_from(partition.partition.0).ok()?)
@@ -386,7 +378,6 @@ impl ClusterImage {
     }
 
     /// A digest of the whole image, the same on every machine.
-    #[must_use]
     pub fn digest(&self) -> u64 {
         digest_of(self)
     }

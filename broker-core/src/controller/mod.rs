@@ -94,7 +94,6 @@ struct PendingReply {
 
 impl Controller {
     /// An idle controller.
-    #[must_use]
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> Controller {
         let session_timeout = millis(config.broker_session_timeout_ms);
         let balance = Duration::from_secs(config.leader_imbalance_check_interval_seconds.max(1));
@@ -284,7 +283,6 @@ impl Controller {
     }
 
     /// When something is due next.
-    #[must_use]
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         match &self.state {

@@ -155,7 +155,6 @@ pub enum MetadataRecord {
 
 impl MetadataRecord {
     /// The record as the value of a log record.
-    #[must_use]
     pub fn encode(&self) -> Bytes {
         let bytes = match self {
             MetadataRecord::Partition { reassignment, .. } if reassignment.is_in_progress() => {
@@ -176,9 +175,6 @@ impl MetadataRecord {
     }
 
     /// The record in a value.
-    ///
-    /// # Errors
-    /// When the value was not written by [`MetadataRecord::encode`].
     pub fn decode(value: &Bytes) -> Result<MetadataRecord, String> {
         let malformed = |error| format!("malformed metadata record: {error}");
         let (mut record, mut rest) = postcard::take_from_bytes(value).map_err(malformed)?;

@@ -36,9 +36,6 @@ pub(super) fn retry<S: Shard>(ctx: &mut Context<'_>, host: &mut Host<'_, S::Shar
 
 /// Replays the batches that were read; there are none if the read failed. A shard has applied what it appended since the
 /// election.
-///
-/// # Errors
-/// When a record is not one that the shard writes.
 pub(super) fn on_read<S: Shard>(
     ctx: &mut Context<'_>,
     host: &mut Host<'_, S::Shared>,

@@ -97,9 +97,6 @@ pub(crate) trait Shard {
     fn log_mut(&mut self) -> &mut StateLog<Self::Waiter>;
 
     /// Applies a record that was loaded. `transaction` is the producer of a transactional batch.
-    ///
-    /// # Errors
-    /// When this kind of coordinator writes no such record.
     fn load_record(
         &mut self,
         offset: Offset,
@@ -244,9 +241,6 @@ impl<S: Shard> Runtime<S> {
     }
 
     /// Takes a fact about a partition of the topic.
-    ///
-    /// # Errors
-    /// When the log holds a record that no coordinator wrote.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,

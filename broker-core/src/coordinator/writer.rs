@@ -49,9 +49,6 @@ impl Writer {
     }
 
     /// Accepts records, all into the same batch. Returns the offset of the first.
-    ///
-    /// # Errors
-    /// MESSAGE_TOO_LARGE if they do not fit into a batch, and the errors of [`Writer::flush`].
     pub fn write(
         &mut self,
         ctx: &mut Context<'_>,
@@ -86,9 +83,6 @@ impl Writer {
     }
 
     /// Puts records into a new batch.
-    ///
-    /// # Errors
-    /// MESSAGE_TOO_LARGE if they do not fit.
     pub fn build(
         &self,
         ctx: &Context<'_>,
@@ -110,9 +104,6 @@ impl Writer {
 
     /// Appends a batch at once, after the pending one. Returns its base offset. A transactional batch needs the guard of its
     /// verification.
-    ///
-    /// # Errors
-    /// When the log refuses either batch. If it refuses only this one, nothing has changed.
     pub fn append(
         &mut self,
         ctx: &mut Context<'_>,
@@ -137,9 +128,6 @@ impl Writer {
     }
 
     /// Appends the pending batch, if there is one.
-    ///
-    /// # Errors
-    /// When the log refuses it. The coordinator has replayed the records already, so it is told to load its partition again.
     fn flush(&mut self, ctx: &mut Context<'_>, replicas: &mut Replicas) -> Result<(), ErrorCode> {
         let Some(pending) = self.pending.take() else {
             return Ok(());

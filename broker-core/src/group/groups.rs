@@ -39,7 +39,6 @@ enum Group {
 
 impl Groups {
     /// No groups.
-    #[must_use]
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> Groups {
         Groups {
             config: config.clone(),
@@ -252,7 +251,6 @@ impl Groups {
     }
 
     /// When something is due next.
-    #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         self.timers.next()
     }
@@ -274,9 +272,6 @@ impl Groups {
     }
 
     /// May this committer commit?
-    ///
-    /// # Errors
-    /// GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID, ILLEGAL_GENERATION, STALE_MEMBER_EPOCH, REBALANCE_IN_PROGRESS, FENCED_INSTANCE_ID.
     pub fn validate_commit(&self, request: &OffsetCommitRequest) -> Result<(), ErrorCode> {
         match self.groups.get(&request.group) {
             None if request.generation_id_or_member_epoch < GroupEpoch::ZERO => Ok(()),
@@ -309,9 +304,6 @@ impl Groups {
     }
 
     /// May this member read offsets?
-    ///
-    /// # Errors
-    /// UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH.
     pub fn validate_fetch(&self, request: &OffsetFetchRequest) -> Result<(), ErrorCode> {
         match self.groups.get(&request.group) {
             Some(Group::Consumer(group)) => group.validate_fetch(request),
@@ -321,7 +313,6 @@ impl Groups {
 
     /// Since when the position that `group` has in `partition` may grow old: `None` while the group uses it.
     /// `committed` is when it was committed.
-    #[must_use]
     pub fn unused_since(
         &self,
         topics: &dyn Topics,
@@ -399,7 +390,6 @@ impl Groups {
     }
 
     /// Leadership is gone: the parked requests, with NOT_COORDINATOR as their answers.
-    #[must_use]
     pub fn abandon(self) -> Vec<(ReplyTo, Response)> {
         let parked = |group| match group {
             Group::Classic(mut group) => group.abandon(ErrorCode::NotCoordinator),

@@ -39,6 +39,5 @@ pub use records::{
     GroupRecord, MemberState, StoredClassicGroup, StoredClassicMember, StoredClassicProtocol, StoredConsumerGroup,
     StoredConsumerMember, StoredCurrentAssignment, StoredResolvedPattern,
 };
-#[doc(hidden)]
 pub use share_records::{ShareGroupRecord, StoredShareAssignment, StoredShareMember, StoredSharePartitions};
 pub use turn::Decision;

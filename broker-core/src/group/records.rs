@@ -336,7 +336,6 @@ impl GroupRecord {
     }
 
     /// The group that it is about.
-    #[must_use]
     pub fn group(&self) -> &GroupId {
         match self {
             GroupRecord::OffsetCommit { group, .. }
@@ -352,7 +351,6 @@ impl GroupRecord {
     }
 
     /// The record that makes what this one's key names be gone.
-    #[must_use]
     pub fn tombstone(&self) -> GroupRecord {
         let mut tombstone = self.clone();
         match &mut tombstone {
@@ -370,7 +368,6 @@ impl GroupRecord {
     }
 
     /// Key and value of the log record; no value for a tombstone.
-    #[must_use]
     pub fn encode(&self) -> (Bytes, Option<Bytes>) {
         let Serialized { bytes, ends } = Serialized::of(core::slice::from_ref(self), u64::MAX);
         let mut whole = Bytes::from(bytes);
@@ -380,9 +377,6 @@ impl GroupRecord {
     }
 
     /// The record of a key and a value.
-    ///
-    /// # Errors
-    /// When they were not written by [`GroupRecord::encode`].
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<GroupRecord, String> {
         let mut whole: Vec<u8> = key.into();
         match value {

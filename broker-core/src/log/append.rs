@@ -31,7 +31,6 @@ pub struct AppendOrigin {
 
 impl AppendOrigin {
     /// A writer whose transactions are not verified.
-    #[must_use]
     pub const fn unverified(writer: Writer) -> AppendOrigin {
         AppendOrigin {
             writer,
@@ -46,11 +45,6 @@ impl Log {
     /// producer's last five batches is found, a gap is refused. Control batches are taken; refusing those of clients
     /// is the caller's part, as are the checks of single records.
     ///
-    /// # Errors
-    /// OUT_OF_ORDER_SEQUENCE_NUMBER and INVALID_PRODUCER_EPOCH by the checks of idempotence; INVALID_RECORD for a batch
-    /// that no producer may send (without records, with gaps between them, or with a producer id but no epoch or
-    /// sequence); KAFKA_STORAGE_ERROR when the log is offline.
-    ///
     /// # Panics
     /// When `epoch` is below the log's latest: a leader's epoch is the largest of all.
     pub fn append_as_leader(
@@ -63,10 +57,6 @@ impl Log {
     }
 
     /// As [`Log::append_as_leader`], with the checks that apply to `origin`.
-    ///
-    /// # Errors
-    /// Also INVALID_TXN_STATE for a batch that would open a transaction without a valid guard, or that is not part of its
-    /// producer's open transaction, and TRANSACTION_COORDINATOR_FENCED for a marker of an earlier coordinator.
     ///
     /// # Panics
     /// When `epoch` is below the log's latest.
@@ -139,10 +129,6 @@ impl Log {
     }
 
     /// Appends a batch as the leader stamped it.
-    ///
-    /// # Errors
-    /// OFFSET_OUT_OF_RANGE when it does not begin at the log's end, INVALID_RECORD when its epoch is below that of the
-    /// batch before it, KAFKA_STORAGE_ERROR when the log is offline.
     pub fn append_as_follower(&mut self, ctx: &mut Context<'_>, batch: &RecordBatch) -> Result<(), ErrorCode> {
         if self.is_offline() {
             return Err(ErrorCode::KafkaStorageError);

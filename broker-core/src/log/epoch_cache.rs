@@ -26,13 +26,11 @@ pub struct EpochCache {
 
 impl EpochCache {
     /// The entries in order.
-    #[must_use]
     pub fn entries(&self) -> &[EpochEntry] {
         &self.entries
     }
 
     /// The newest epoch.
-    #[must_use]
     #[inline]
     pub fn latest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|entry| entry.leader_epoch)
@@ -61,7 +59,6 @@ impl EpochCache {
     /// Where `leader_epoch`, or the largest epoch below it that is here, ends in a log that ends at
     /// `log_end_offset`. `None` if the epoch is newer than all that are here. An epoch older than all that are here
     /// ends, empty, where the first of them starts.
-    #[must_use]
     #[inline]
     pub fn end_offset_for(&self, leader_epoch: LeaderEpoch, log_end_offset: Offset) -> Option<EpochEndOffset> {
         if leader_epoch < LeaderEpoch(0) {
@@ -83,7 +80,6 @@ impl EpochCache {
     }
 
     /// The epoch that holds `offset`, if the first one starts at or before it.
-    #[must_use]
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|entry| entry.start_offset <= offset);
         let index = after.checked_sub(1)?;

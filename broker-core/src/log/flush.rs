@@ -74,7 +74,6 @@ impl Log {
     }
 
     /// Whether a follower may say that it has all up to its end.
-    #[must_use]
     #[inline]
     pub fn is_ackable(&self) -> bool {
         self.ackable_end() == self.log_end_offset() && self.starting_over.is_none()

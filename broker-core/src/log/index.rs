@@ -28,7 +28,6 @@ pub struct SegmentIndex {
 
 impl SegmentIndex {
     /// What a file says of a segment of `length` bytes; `None` if it is of no use.
-    #[must_use]
     pub fn decode(bytes: &[u8], length: u64) -> Option<SegmentIndex> {
         let batches: Vec<BatchEntry> = checksummed::decode(bytes)?;
         let is_sound = batches.first()?.position == 0
@@ -43,14 +42,12 @@ impl SegmentIndex {
     }
 
     /// The segment is to be read from this byte on: there the last batch of the index begins.
-    #[must_use]
     pub fn read_from(&self) -> u64 {
         self.last().position
     }
 
     /// What follows in the segment, which has these bytes from [`SegmentIndex::read_from`] on. `None` if the index is that of
     /// another segment: all has to be read then.
-    #[must_use]
     pub fn rest(&self, bytes: &Bytes) -> Option<Bytes> {
         // Like Kafka, recovery does not verify what it knows to be durable.
         let last = RecordBatch::parse_unverified(bytes).ok()?;
@@ -83,7 +80,6 @@ impl Log {
     }
 
     /// Whether the disk has all that it can still take.
-    #[must_use]
     pub fn is_closed(&self) -> bool {
         self.is_offline() || self.flushed_end == self.log_end_offset() && self.indexing.is_empty()
     }

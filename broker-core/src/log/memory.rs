@@ -21,7 +21,6 @@ pub(super) struct OpenIndex {
 
 impl FileRead {
     /// Whether it reads an index: what comes is for [`Log::open_index`], not for [`Log::read_done`].
-    #[must_use]
     pub fn is_of_index(&self) -> bool {
         matches!(self.file, FileName::SegmentIndex { .. })
     }
@@ -91,9 +90,6 @@ impl Log {
 
     /// Takes the index that the disk gave for a read, and says what to read next for it; `None` if there is nothing in the log for
     /// it any more.
-    ///
-    /// # Errors
-    /// KAFKA_STORAGE_ERROR if the disk failed, or the index was removed; CORRUPT_MESSAGE if it is damaged.
     pub fn open_index(
         &mut self,
         read: &FileRead,

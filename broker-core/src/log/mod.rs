@@ -132,7 +132,6 @@ impl LogConfig {
     };
 
     /// A topic's log.
-    #[must_use]
     pub fn of_topic(topic: &TopicConfig, tail_cache_bytes: u64, quirks: Quirks) -> LogConfig {
         let policy = topic.cleanup_policy;
         let kept_by = |limit: Limit| if policy.deletes() { limit } else { Limit::NONE };
@@ -256,7 +255,6 @@ pub enum Read {
 
 impl Read {
     /// How many bytes it has or asks for.
-    #[must_use]
     #[inline]
     pub fn bytes(&self) -> u64 {
         match self {
@@ -293,7 +291,6 @@ impl FileRead {
     }
 
     /// The read as the disk takes it.
-    #[must_use]
     pub fn op(&self) -> DiskOp {
         DiskOp::Read {
             file: self.file,
@@ -331,7 +328,6 @@ impl Log {
     }
 
     /// An empty log whose first record will have `start`.
-    #[must_use]
     pub fn new(partition: TopicPartition, config: LogConfig, start: Offset) -> Log {
         Log {
             partition,
@@ -366,34 +362,29 @@ impl Log {
     }
 
     /// Whose log it is.
-    #[must_use]
     pub fn partition(&self) -> TopicPartition {
         self.partition
     }
 
     /// The first offset.
-    #[must_use]
     #[inline]
     pub fn log_start_offset(&self) -> Offset {
         self.start
     }
 
     /// The offset that the next record will get.
-    #[must_use]
     #[inline]
     pub fn log_end_offset(&self) -> Offset {
         self.active().end
     }
 
     /// Everything below is durable.
-    #[must_use]
     pub fn flushed_end(&self) -> Offset {
         self.flushed_end
     }
 
     /// Everything below may be acknowledged, fetched further and counted into high watermarks: the log end under
     /// lazy flush, the flushed end with `flush.messages=1`.
-    #[must_use]
     #[inline]
     pub fn ackable_end(&self) -> Offset {
         if self.config.flush_messages == 1 {
@@ -404,14 +395,12 @@ impl Log {
     }
 
     /// The disk failed; nothing is appended, cut or read any more.
-    #[must_use]
     #[inline]
     pub fn is_offline(&self) -> bool {
         self.offline
     }
 
     /// The epoch of the newest entry of the epoch cache.
-    #[must_use]
     #[inline]
     pub fn latest_epoch(&self) -> Option<LeaderEpoch> {
         self.epochs.latest()
@@ -419,14 +408,12 @@ impl Log {
 
     /// Where `epoch`, or the largest epoch below it that the log has, ends (KIP-101, KIP-279). `None` if `epoch` is
     /// above all that the log has; see [`EpochCache::end_offset_for`].
-    #[must_use]
     #[inline]
     pub fn end_offset_for(&self, epoch: LeaderEpoch) -> Option<EpochEndOffset> {
         self.epochs.end_offset_for(epoch, self.log_end_offset())
     }
 
     /// The epoch of the record at `offset`; `None` outside the log.
-    #[must_use]
     pub fn epoch_for_offset(&self, offset: Offset) -> Option<LeaderEpoch> {
         if offset < self.log_start_offset() || offset >= self.log_end_offset() {
             return None;
@@ -444,13 +431,11 @@ impl Log {
     }
 
     /// The leader epochs that the log has, and where they begin.
-    #[must_use]
     pub fn epochs(&self) -> &EpochCache {
         &self.epochs
     }
 
     /// The idempotent producers that the log knows.
-    #[must_use]
     pub fn producers(&self) -> &ProducerStates {
         &self.producers
     }
@@ -463,7 +448,6 @@ impl Log {
     }
 
     /// Its epochs and producers, for the trace.
-    #[must_use]
     pub fn state(&self) -> trace::LogState {
         let epochs = self.epochs.entries().iter();
         trace::LogState {
@@ -484,7 +468,6 @@ impl Log {
     }
 
     /// How many bytes its segments have.
-    #[must_use]
     pub fn size(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
     }

@@ -82,19 +82,16 @@ pub struct ProducerStates {
 
 impl ProducerEntry {
     /// The producer's epoch.
-    #[must_use]
     pub fn producer_epoch(&self) -> ProducerEpoch {
         self.producer_epoch
     }
 
     /// Its last batches in that epoch, oldest first; none after a marker that began the epoch.
-    #[must_use]
     pub fn batches(&self) -> &[BatchMetadata] {
         &self.batches[..self.len]
     }
 
     /// The sequence number of its last record in that epoch, or `NONE`.
-    #[must_use]
     pub fn last_sequence(&self) -> Sequence {
         self.batches()
             .last()
@@ -102,7 +99,6 @@ impl ProducerEntry {
     }
 
     /// The first offset of its open transaction.
-    #[must_use]
     pub fn current_txn_first_offset(&self) -> Option<Offset> {
         self.transaction.first_offset
     }
@@ -147,7 +143,6 @@ impl FromIterator<(ProducerId, ProducerEntry)> for ProducerStates {
 
 impl ProducerStates {
     /// What is known about a producer.
-    #[must_use]
     pub fn get(&self, producer_id: ProducerId) -> Option<&ProducerEntry> {
         self.producers.get(&producer_id)
     }
@@ -207,11 +202,6 @@ impl ProducerStates {
     /// ([`BATCHES_TO_RETAIN`]), whose place in the log is returned.
     ///
     /// Of an unknown producer any sequence number is taken: its state may have been lost with its records (KIP-360).
-    ///
-    /// # Errors
-    /// INVALID_PRODUCER_EPOCH for an epoch below the producer's; OUT_OF_ORDER_SEQUENCE_NUMBER for a first sequence
-    /// number that does not follow the last one, or that is not 0 in a new epoch; TRANSACTION_COORDINATOR_FENCED for a
-    /// marker of an earlier coordinator than the last one; INVALID_TXN_STATE for a batch outside the open transaction.
     pub fn check(&self, batch: &ProducerBatch, remembered: usize) -> Result<Option<BatchMetadata>, ErrorCode> {
         let Some(entry) = self.get(batch.producer_id) else {
             return Ok(None);

@@ -15,9 +15,6 @@ type Parse = fn(&Bytes) -> Result<RecordBatch, CorruptBatch>;
 impl Log {
     /// Batches from the one that holds `from` on, all wholly below `limit`, up to `max_bytes` but at least one.
     /// `from` equal to the end, or at or above `limit`, reads nothing; so does a log that is offline.
-    ///
-    /// # Errors
-    /// When `from` is below the start or above the end.
     pub fn read(&self, from: Offset, limit: Offset, max_bytes: u64) -> Result<Read, OffsetOutOfRange> {
         if !self.has_to_read(from, limit)? {
             return Ok(Read::Batches(Vec::new()));
@@ -30,9 +27,6 @@ impl Log {
 
     /// How many bytes [`Log::read`] can give, counted until there are `enough`. Limits are where batches end, unless the cleaner
     /// has joined these.
-    ///
-    /// # Errors
-    /// When `from` is below the start or above the end.
     #[inline]
     pub fn readable_bytes(&self, from: Offset, limit: Offset, enough: u64) -> Result<u64, OffsetOutOfRange> {
         if !self.has_to_read(from, limit)? {
@@ -74,9 +68,6 @@ impl Log {
     }
 
     /// As [`Log::read`], but from the files even if the tail in memory has it.
-    ///
-    /// # Errors
-    /// When `from` is below the start or above the end.
     pub fn read_files(&self, from: Offset, limit: Offset, max_bytes: u64) -> Result<Read, OffsetOutOfRange> {
         let nothing = Ok(Read::Batches(Vec::new()));
         if !self.has_to_read(from, limit)? {
@@ -109,10 +100,6 @@ impl Log {
 
     /// What the disk gave for [`Read::OnDisk`], by the rules of [`Log::read`]. Of a log that was cut meanwhile it is what
     /// is still there.
-    ///
-    /// # Errors
-    /// KAFKA_STORAGE_ERROR if the disk failed, CORRUPT_MESSAGE if the first batch is damaged. Damage further on only ends
-    /// what is returned, and is found when it is read from there.
     pub fn read_done(
         &self,
         read: &FileRead,
@@ -149,7 +136,6 @@ impl Log {
 
     /// Whether the disk gave back a damaged batch. `batches` is what [`Log::read_done`] made of it: if that is all that was
     /// asked for, there is nothing to look for.
-    #[must_use]
     pub fn is_damaged(
         &self,
         read: &FileRead,
@@ -203,7 +189,6 @@ impl Log {
 
     /// Where the first batch begins that ends behind `from`, lies wholly below `limit`, and says that it has a record which
     /// is not older than `timestamp`. It may be an earlier one, if there is an index to be read first.
-    #[must_use]
     pub fn batch_since(&self, timestamp: Timestamp, from: Offset, limit: Offset) -> Option<Offset> {
         let segments = self
             .segments
@@ -222,7 +207,6 @@ impl Log {
     }
 
     /// The largest timestamp of the batches wholly below `limit`, if there are any.
-    #[must_use]
     pub fn max_timestamp(&self, limit: Offset) -> Option<Timestamp> {
         let begun = self.segments.iter().take_while(|segment| segment.base_offset < limit);
         let of_segment = |segment: &Segment| match segment.end <= limit {

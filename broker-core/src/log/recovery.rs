@@ -126,7 +126,6 @@ impl Log {
     ///
     /// A batch is cut, and all behind it, when its length, magic or CRC is wrong, when its base offset does not follow
     /// the batch before it (or is not its segment's, for the first), and when its leader epoch is below the one before.
-    #[must_use]
     pub fn recover(partition: TopicPartition, config: LogConfig, files: impl Into<LogFiles>) -> Recovered {
         let LogFiles {
             beginning,

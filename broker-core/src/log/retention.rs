@@ -88,7 +88,6 @@ impl Log {
     }
 
     /// The leader epoch of the last batch of the segments that were deleted.
-    #[must_use]
     pub fn deleted_epoch(&self) -> Option<LeaderEpoch> {
         self.beginning.epoch
     }

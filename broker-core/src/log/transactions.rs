@@ -93,7 +93,6 @@ impl Transactions {
 impl Log {
     /// Where `read_committed` consumers stop: at the first transaction that is open, or whose marker is not below the high
     /// watermark yet. It lies between the log's start and the high watermark.
-    #[must_use]
     #[inline]
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         let Transactions { open, unreplicated, .. } = &self.transactions;

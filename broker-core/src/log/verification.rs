@@ -63,9 +63,6 @@ impl Verifications {
 
 impl Log {
     /// Begins the verification of a batch. Returns `None` if none is needed: the producer's transaction is open here.
-    ///
-    /// # Errors
-    /// INVALID_PRODUCER_EPOCH for an epoch below the producer's.
     pub fn begin_verification(
         &mut self,
         now: Timestamp,

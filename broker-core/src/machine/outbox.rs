@@ -179,7 +179,6 @@ impl Context<'_> {
 impl Outbox {
     /// An outbox whose connections may take `initial` to be established, twice as long after each failure in a row, and at
     /// most `max` (`socket.connection.setup.timeout.ms` and `.max.ms`; KIP-601). The default has Kafka's: 10 s and 30 s.
-    #[must_use]
     pub fn with_set_up_timeout(initial: Duration, max: Duration) -> Outbox {
         let mut out = Outbox::default();
         out.connections.set_up_timeout = Backoff { initial, max };
@@ -187,7 +186,6 @@ impl Outbox {
     }
 
     /// The same with a name for the machine (`client.id`).
-    #[must_use]
     pub fn with_client_id(mut self, client_id: ClientId) -> Outbox {
         self.client_id = Some(client_id);
         self
@@ -209,7 +207,6 @@ impl Outbox {
     }
 
     /// When the first connection is given up that is not established by then.
-    #[must_use]
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         // This is asked for all the time, and connections are hardly ever being set up.
@@ -259,7 +256,6 @@ impl Outbox {
     }
 
     /// Who answers over this connection, and what it is for; none if it is closed.
-    #[must_use]
     pub fn peer(&self, connection: ConnectionId) -> Option<(NodeId, Channel)> {
         let Open { peer, channel, .. } = self.connections.open[self.connections.named(connection)?];
         Some((peer, channel))
@@ -315,7 +311,6 @@ impl Outbox {
     }
 
     /// Whether this request has just been answered.
-    #[must_use]
     #[inline]
     pub fn has_answered(&self, connection: ConnectionId, id: RequestId) -> bool {
         self.answered.contains(&(connection, id))

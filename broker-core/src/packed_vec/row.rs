@@ -20,7 +20,6 @@ pub trait Row: Copy {
 }
 
 /// Implements [`Row`] for a struct, a newtype, or an enum without fields. Each field or variant must be listed.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! row {
     (struct $name:ident { $($field:ident),* $(,)? } $(, plain_rows = $plain_rows:expr)?) => {

@@ -90,7 +90,6 @@ impl Table {
 
 impl Values<'_> {
     /// Yields only zeros.
-    #[must_use]
     #[inline]
     pub fn zeros() -> Values<'static> {
         Values {

@@ -267,7 +267,6 @@ impl GroupDescription {
     pub const SHARE: &str = "share";
 
     /// Whether it is a share group. The members of a classic group may choose the same protocol type.
-    #[must_use]
     pub fn is_share(&self) -> bool {
         self.epochs.is_some() && self.protocol_type == GroupDescription::SHARE
     }

@@ -65,7 +65,6 @@ impl Api for ApiVersionsRequest {
 
 impl ApiVersionsRequest {
     /// Whether name and version are as Kafka wants them: `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`.
-    #[must_use]
     pub fn is_valid(&self) -> bool {
         let is_word = |text: &str| {
             let ends = [text.bytes().next(), text.bytes().last()];

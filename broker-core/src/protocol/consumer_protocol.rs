@@ -50,7 +50,6 @@ pub struct MalformedConsumerProtocol;
 
 impl Subscription {
     /// As bytes.
-    #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(SUBSCRIPTION_VERSION);
@@ -73,7 +72,6 @@ impl Subscription {
     }
 
     /// Its topics in order, each once.
-    #[must_use]
     pub fn into_sorted_topics(mut self) -> Vec<TopicName> {
         sort(&mut self.topics);
         self.topics.dedup();
@@ -81,9 +79,6 @@ impl Subscription {
     }
 
     /// From bytes of any version.
-    ///
-    /// # Errors
-    /// When they are malformed.
     pub fn decode(mut bytes: &[u8]) -> Result<Subscription, MalformedConsumerProtocol> {
         let from = &mut bytes;
         let version = get_i16(from)?;
@@ -117,7 +112,6 @@ impl Subscription {
 
 impl Assignment {
     /// As bytes.
-    #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         out.put_i16(ASSIGNMENT_VERSION);
@@ -127,9 +121,6 @@ impl Assignment {
     }
 
     /// From bytes; no bytes at all are an empty assignment.
-    ///
-    /// # Errors
-    /// When they are malformed.
     pub fn decode(mut bytes: &[u8]) -> Result<Assignment, MalformedConsumerProtocol> {
         if bytes.is_empty() {
             return Ok(Assignment::default());
@@ -146,7 +137,6 @@ impl Assignment {
 
 impl StickyMemory {
     /// As bytes.
-    #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         put_partitions(&mut out, &self.partitions);
@@ -155,9 +145,6 @@ impl StickyMemory {
     }
 
     /// From bytes.
-    ///
-    /// # Errors
-    /// When they are malformed.
     pub fn decode(mut bytes: &[u8]) -> Result<StickyMemory, MalformedConsumerProtocol> {
         let from = &mut bytes;
         Ok(StickyMemory {

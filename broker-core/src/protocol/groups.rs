@@ -41,7 +41,6 @@ pub enum CoordinatorType {
 
 impl FindCoordinatorRequest {
     /// Asks for the coordinator of a group.
-    #[must_use]
     pub fn of_group(group: GroupId) -> FindCoordinatorRequest {
         FindCoordinatorRequest {
             group,
@@ -50,7 +49,6 @@ impl FindCoordinatorRequest {
     }
 
     /// Asks for the coordinator of a transactional id.
-    #[must_use]
     pub fn of_transaction(id: TransactionalId) -> FindCoordinatorRequest {
         FindCoordinatorRequest {
             group: GroupId(id.0),
@@ -59,7 +57,6 @@ impl FindCoordinatorRequest {
     }
 
     /// Asks for the coordinator of the state that a share group has in a partition.
-    #[must_use]
     pub fn of_share_partition(group: &GroupId, partition: TopicPartition) -> FindCoordinatorRequest {
         FindCoordinatorRequest {
             group: GroupId(format!("{group}:{}:{}", partition.topic, partition.partition).into()),
@@ -68,7 +65,6 @@ impl FindCoordinatorRequest {
     }
 
     /// The key, if it is a well-formed share partition.
-    #[must_use]
     pub fn share_partition(&self) -> Option<(GroupId, TopicPartition)> {
         let (rest, index) = self.group.0.rsplit_once(':')?;
         let (group, topic) = rest.rsplit_once(':')?;
@@ -77,7 +73,6 @@ impl FindCoordinatorRequest {
     }
 
     /// The key, if it is a transactional id.
-    #[must_use]
     pub fn transactional_id(&self) -> Option<TransactionalId> {
         (self.key_type == CoordinatorType::Transaction).then(|| TransactionalId(self.group.0.clone()))
     }
@@ -161,7 +156,6 @@ pub struct JoinGroupResponse {
 
 impl JoinGroupResponse {
     /// A refusal, with the id that the member has or is to come back with.
-    #[must_use]
     pub fn error(error: ErrorCode, member: Option<MemberId>) -> JoinGroupResponse {
         JoinGroupResponse {
             error,
@@ -239,7 +233,6 @@ impl SyncGroupResponse {
     }
 
     /// A refusal.
-    #[must_use]
     pub fn error(error: ErrorCode) -> SyncGroupResponse {
         SyncGroupResponse {
             error,
@@ -434,7 +427,6 @@ impl Clone for OffsetAndMetadata {
 
 impl OffsetAndMetadata {
     /// A position without epoch and word.
-    #[must_use]
     pub fn at(offset: Offset) -> OffsetAndMetadata {
         OffsetAndMetadata {
             offset,
@@ -524,7 +516,6 @@ pub struct OffsetFetchResponse {
 
 impl OffsetFetchResponse {
     /// A response without unstable partitions.
-    #[must_use]
     pub fn of(error: ErrorCode, partitions: Vec<(TopicPartition, Option<OffsetAndMetadata>)>) -> OffsetFetchResponse {
         OffsetFetchResponse {
             error,

@@ -5,7 +5,6 @@ use crate::config::Partitioner;
 
 impl Partitioner {
     /// The partition of a record with this key among `partitions` (at least 1).
-    #[must_use]
     pub fn partition(self, key: &[u8], partitions: u32) -> u32 {
         match self {
             Partitioner::Murmur2 => partition_for_key(key, partitions),

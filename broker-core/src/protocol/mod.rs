@@ -29,7 +29,6 @@ mod varint;
 mod wire_size;
 
 pub use crate::types::error;
-#[doc(hidden)]
 pub use acls::*;
 pub use admin::*;
 pub use api::{ApiKey, EnvelopeRequest, EnvelopeResponse, Request, Response};
@@ -44,10 +43,7 @@ pub use reassignments::*;
 pub use record_batch::{
     BatchBuilder, Codecs, Compacted, CorruptBatch, Decoded, EndTxnMarker, Header, Record, RecordBatch, RecordView,
 };
-#[doc(hidden)]
 pub use share_fetch::*;
-#[doc(hidden)]
 pub use share_groups::*;
-#[doc(hidden)]
 pub use share_state::*;
 pub use transactions::*;

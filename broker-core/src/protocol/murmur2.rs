@@ -7,7 +7,6 @@ const M: u32 = 0x5bd1_e995;
 const R: u32 = 24;
 
 /// murmur2 of `data` with Kafka's seed, as Java's signed number.
-#[must_use]
 pub fn murmur2(data: &[u8]) -> i32 {
     let mut hash = SEED ^ data.len() as u32;
     let (words, rest) = data.as_chunks::<4>();
@@ -27,7 +26,6 @@ pub fn murmur2(data: &[u8]) -> i32 {
 }
 
 /// The partition of a record with this key among `partitions` (at least 1).
-#[must_use]
 pub fn partition_for_key(key: &[u8], partitions: u32) -> u32 {
     (murmur2(key) as u32 & 0x7fff_ffff) % partitions
 }

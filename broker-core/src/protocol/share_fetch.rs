@@ -21,7 +21,6 @@ impl ShareSessionEpoch {
     pub const FINAL: ShareSessionEpoch = ShareSessionEpoch(-1);
 
     /// The epoch of the session's next request.
-    #[must_use]
     pub fn next(self) -> ShareSessionEpoch {
         match self.0 {
             ..0 => ShareSessionEpoch::FINAL,
@@ -134,7 +133,6 @@ pub struct ShareFetchPartitionResponse {
 
 impl ShareFetchPartitionResponse {
     /// A result without records.
-    #[must_use]
     pub fn error(partition: TopicPartition, error: ErrorCode) -> ShareFetchPartitionResponse {
         ShareFetchPartitionResponse {
             partition,

@@ -42,7 +42,6 @@ pub struct ShareGroupHeartbeatResponse {
 
 impl ShareGroupHeartbeatResponse {
     /// A response with nothing but an error code.
-    #[must_use]
     pub fn error(error: ErrorCode) -> ShareGroupHeartbeatResponse {
         ShareGroupHeartbeatResponse {
             error,

@@ -187,7 +187,6 @@ pub struct EndTxnResponse {
 
 impl EndTxnResponse {
     /// A refusal.
-    #[must_use]
     pub fn error(error: ErrorCode) -> EndTxnResponse {
         EndTxnResponse {
             error,

@@ -20,14 +20,12 @@ const API_VERSIONS: u64 = 102;
 
 impl Request {
     /// Whether the sender reads an answer: at `acks=0` it does not.
-    #[must_use]
     #[inline]
     pub fn is_answered(&self) -> bool {
         !matches!(self, Request::Produce(body) if body.acks == Acks::None)
     }
 
     /// About how many bytes the request has on the wire; exact for the records in it.
-    #[must_use]
     pub fn wire_size(&self) -> u64 {
         let entries = match self {
             Request::Produce(body) => {
@@ -74,7 +72,6 @@ impl Request {
 
 impl Response {
     /// How long the client is asked to pause.
-    #[must_use]
     #[inline]
     pub fn throttle_time(&self) -> Duration {
         Duration::from_millis(u64::from(match self {
@@ -86,7 +83,6 @@ impl Response {
     }
 
     /// About how many bytes the response has on the wire; exact for the records in it.
-    #[must_use]
     pub fn wire_size(&self) -> u64 {
         let entries = match self {
             Response::Fetch(body) => return body.wire_size(),

@@ -131,9 +131,6 @@ impl Quorum {
     /// Starts from what the disk holds: the `quorum-state` file (empty or missing: epoch 0, no vote) and the log.
     /// A node that is not among `voters` observes, and so does a voter with another directory than its first: it has
     /// forgotten what it acknowledged and for whom it voted (KIP-853).
-    ///
-    /// # Errors
-    /// When the `quorum-state` file is damaged.
     pub fn new(
         ctx: &mut Context<'_>,
         ReplicaKey { id, directory }: ReplicaKey,
@@ -206,7 +203,6 @@ impl Quorum {
     }
 
     /// The leader of the current epoch, if known.
-    #[must_use]
     #[inline]
     pub fn leader(&self) -> Option<NodeId> {
         match &self.role {
@@ -218,20 +214,17 @@ impl Quorum {
     }
 
     /// The current epoch.
-    #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.election.epoch
     }
 
     /// Whether this node leads.
-    #[must_use]
     pub fn is_leader(&self) -> bool {
         matches!(self.role, Role::Leader(_))
     }
 
     /// The offset of the first entry of the epoch that this node leads. A new active controller waits until it is
     /// committed: then the committed state is all that there is.
-    #[must_use]
     pub fn epoch_start_offset(&self) -> Option<Offset> {
         match &self.role {
             Role::Leader(leader) => Some(leader.epoch_start_offset()),
@@ -240,19 +233,16 @@ impl Quorum {
     }
 
     /// Everything below is committed, as far as this node knows.
-    #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
     /// The end of the node's own metadata log.
-    #[must_use]
     pub fn log_end_offset(&self) -> Offset {
         self.log.log_end_offset()
     }
 
     /// The offset of the next value that is appended: the end of the log, after what lingers.
-    #[must_use]
     pub fn next_offset(&self) -> Offset {
         let lingering = match &self.role {
             Role::Leader(leader) => leader.lingering.as_ref().map_or(0, |batch| batch.len),
@@ -263,9 +253,6 @@ impl Quorum {
 
     /// Appends values within one batch (all or none is ever committed); returns the offset of each. The batch is written
     /// `controller.quorum.append.linger.ms` after its first value.
-    ///
-    /// # Errors
-    /// When this node does not lead.
     ///
     /// # Panics
     /// Without values: there is no empty batch.
@@ -369,9 +356,6 @@ impl Quorum {
     }
 
     /// Takes a disk answer about `quorum-state` or a segment of the metadata log.
-    ///
-    /// # Errors
-    /// When the disk failed: the node must stop.
     pub fn on_disk(
         &mut self,
         ctx: &mut Context<'_>,
@@ -405,7 +389,6 @@ impl Quorum {
     }
 
     /// When something is due next.
-    #[must_use]
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.deadline

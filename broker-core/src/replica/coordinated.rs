@@ -27,7 +27,6 @@ impl Replicas {
     }
 
     /// How the batches that a coordinator reads are decompressed.
-    #[must_use]
     pub fn codecs(&self) -> Codecs {
         self.own.codecs
     }
@@ -45,9 +44,6 @@ impl Replicas {
 
     /// Appends a coordinator's batch, under the same checks as a producer's at `acks=1`: also below `min.insync.replicas`.
     /// Returns the offset of its first record; [`ReplicaFact::Committed`] says when it is committed.
-    ///
-    /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION, KAFKA_STORAGE_ERROR,  MESSAGE_TOO_LARGE.
     pub fn append_for_coordinator(
         &mut self,
         ctx: &mut Context<'_>,
@@ -58,9 +54,6 @@ impl Replicas {
     }
 
     /// The same with the guard from [`Replicas::next_verified`], which a transaction's first batch needs.
-    ///
-    /// # Errors
-    /// Also INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE without a valid guard, and TRANSACTION_COORDINATOR_FENCED for a marker.
     pub fn append_transactional_for_coordinator(
         &mut self,
         ctx: &mut Context<'_>,
@@ -81,7 +74,6 @@ impl Replicas {
     }
 
     /// Whether a partition's ISR is large enough for an append with `acks=all`.
-    #[must_use]
     pub fn has_min_isr(&self, id: TopicPartition) -> bool {
         let partition = self.partitions.get(&id);
         partition.is_some_and(|partition| partition.isr().len() >= partition.min_insync_replicas())

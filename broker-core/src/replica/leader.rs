@@ -175,9 +175,6 @@ impl Leader {
     }
 
     /// Notes a fetch. True if the follower's end or registration is news.
-    ///
-    /// # Errors
-    /// For a node that is no replica, and for a registration older than one that fetched already.
     #[inline]
     pub fn note_fetch(&mut self, now: Instant, fetch: FollowerFetch, leader_end: Offset) -> Result<bool, ErrorCode> {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.follower);

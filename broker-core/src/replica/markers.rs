@@ -67,7 +67,6 @@ impl Replicas {
 
     /// The producers that the local replicas know, leaders or not (KIP-664). A partition without one is
     /// UNKNOWN_TOPIC_OR_PARTITION, unless it `exists` elsewhere.
-    #[must_use]
     pub fn describe_producers(
         &self,
         request: &DescribeProducersRequest,

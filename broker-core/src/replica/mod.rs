@@ -186,7 +186,6 @@ impl Replicas {
     /// A broker without partitions, with the segment files and the checkpoint file that its disk holds. It looks at its
     /// followers from a random moment of the first interval on: brokers do not start in the same instant, so their
     /// checks are out of phase.
-    #[must_use]
     pub fn new(
         now: Instant,
         rng: &mut Random,
@@ -252,7 +251,6 @@ impl Replicas {
     }
 
     /// The same with the host's codecs: without them compressed records are refused.
-    #[must_use]
     pub fn with_codecs(mut self, codecs: Codecs) -> Replicas {
         self.own.codecs = codecs;
         self
@@ -422,7 +420,6 @@ impl Replicas {
     }
 
     /// A log of which the disk has given back damaged batches, if reads are verified (`trial.verify.reads`).
-    #[must_use]
     pub fn damaged(&self) -> Option<TopicPartition> {
         self.damaged
     }
@@ -455,7 +452,6 @@ impl Replicas {
     }
 
     /// When something is due next.
-    #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         let checks = self.next_isr_check.min(self.next_checkpoint);
         let periodic = (!self.partitions.is_empty()).then(|| checks.min(self.upkeep.deadline()));
@@ -543,7 +539,6 @@ impl Replicas {
     }
 
     /// Whether the disk has everything that it can still take.
-    #[must_use]
     pub fn is_flushed(&self) -> bool {
         let mut logs = self.partitions.iter().map(|(_, partition)| partition.log());
         self.checkpoint_op.is_none() && logs.all(Log::is_closed)

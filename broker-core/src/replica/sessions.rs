@@ -97,9 +97,6 @@ impl Sessions {
     }
 
     /// Finds or begins the session of a request, and takes over what it wants. All that it names is news.
-    ///
-    /// # Errors
-    /// FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH.
     pub fn take(
         &mut self,
         now: Instant,

@@ -31,7 +31,6 @@ pub struct IndexedMap<K, V> {
 
 impl<K, V> IndexedMap<K, V> {
     /// An empty map.
-    #[must_use]
     pub fn new() -> IndexedMap<K, V> {
         SortedMap::new().into()
     }
@@ -41,7 +40,6 @@ impl<K, V> IndexedMap<K, V> {
 impl<K: Ord, V> IndexedMap<K, V> {
     /// The value of `key`.
     #[inline]
-    #[must_use]
     pub fn get<Q: Ord + Hash + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -52,7 +50,6 @@ impl<K: Ord, V> IndexedMap<K, V> {
 
     /// The value of `key`, to change it.
     #[inline]
-    #[must_use]
     pub fn get_mut<Q: Ord + Hash + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -63,7 +60,6 @@ impl<K: Ord, V> IndexedMap<K, V> {
 
     /// Whether it has `key`.
     #[inline]
-    #[must_use]
     pub fn contains_key(&self, key: &K) -> bool
     where
         K: Hash,

@@ -8,7 +8,6 @@ use crate::types::{NodeId, Offset};
 
 /// The node applied the creation or deletion of an ACL.
 #[derive(Clone, Debug, Hash)]
-#[non_exhaustive]
 pub struct AclChanged {
     /// The offset of the record in the metadata log.
     pub offset: Offset,
@@ -20,7 +19,6 @@ pub struct AclChanged {
 
 /// The node's authorizer allowed or denied an operation. Those of the internal user are left out.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
-#[non_exhaustive]
 pub struct AccessDecided {
     /// The client that sent the request, or the broker that forwarded it.
     pub sender: NodeId,
@@ -40,7 +38,6 @@ pub struct AccessDecided {
 
 impl AccessDecided {
     /// Whether the request, or a part of it, failed because of this decision.
-    #[must_use]
     pub fn is_refusal(&self) -> bool {
         self.need == Need::Required && !self.is_allowed
     }

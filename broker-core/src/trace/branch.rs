@@ -13,7 +13,6 @@ macro_rules! branches {
             pub const ALL: &[Branch] = &[$(Branch::$name,)*];
 
             /// What happened.
-            #[must_use]
             pub fn text(self) -> &'static str {
                 match self {
                     $(Branch::$name => $text,)*

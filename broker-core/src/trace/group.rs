@@ -26,7 +26,6 @@ pub enum GroupState {
 
 impl GroupState {
     /// Its name in responses.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             GroupState::Empty => "Empty",

@@ -56,9 +56,7 @@ pub use replication::{
     BecameFollower, BecameLeader, FetchRedirected, FetchServed, FollowerFetched, HighWatermarkChanged, IsrChanged,
     IsrProposalRejected, IsrProposed, OffsetListed, ProduceAnswered, RecordsDeleted, ReplicaRemoved,
 };
-#[doc(hidden)]
 pub use share_group::{ShareMemberChanged, ShareMemberRemoved, ShareRecordKind, ShareStateWritten};
-#[doc(hidden)]
 pub use share_partition::{
     RecordCause, RecordsChanged, SharePartitionChange, SharePartitionChanged, ShareSessionClosed,
 };
@@ -69,7 +67,6 @@ pub use transaction::{
 
 /// A fact about one node. What it says is a struct of the same name.
 #[derive(Clone, Debug, Hash)]
-#[allow(missing_docs)] // said at the structs
 pub enum Event {
     // ---- the log, also of the metadata partition
     LogRecovered(LogRecovered),

@@ -4,7 +4,6 @@ use crate::types::{LeaderEpoch, NodeId, Offset};
 
 /// A voter's or observer's part in the metadata quorum (KIP-595).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
-#[allow(missing_docs)] // the names are KIP-595's
 pub enum QuorumRole {
     Unattached,
     Observer,

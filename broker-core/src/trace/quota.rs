@@ -32,7 +32,6 @@ pub struct GroupConfigured {
 
 /// An administrator changed group configs that are stored as text, such as those of share groups.
 #[derive(Clone, Debug, Hash)]
-#[doc(hidden)]
 pub struct GroupOverridesChanged {
     /// The offset of the record in the metadata log.
     pub offset: Offset,

@@ -96,9 +96,6 @@ impl TransactionCoordinator {
     }
 
     /// Takes a fact about a partition of `__transaction_state`.
-    ///
-    /// # Errors
-    /// When the log holds a record that no coordinator wrote.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,
@@ -179,7 +176,6 @@ impl Scans {
 }
 
 /// The partition of `__transaction_state` that holds a transactional id.
-#[must_use]
 pub fn partition_for(id: &TransactionalId, partitions: u32) -> PartitionIndex {
     crate::coordinator::partition_for(&id.0, partitions)
 }

@@ -16,7 +16,6 @@ macro_rules! coded {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $code:literal),+ $(,)? }) => {
         $(#[$doc])*
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Serialize, Deserialize)]
-        #[allow(missing_docs)] // Kafka's names
         pub enum $name { $($variant = $code),+ }
 
         impl $name {
@@ -26,19 +25,16 @@ macro_rules! coded {
             pub const NAMES: &'static [&'static str] = &[$(stringify!($variant)),+];
 
             /// The variant with this number.
-            #[must_use]
             pub fn from_code(code: i8) -> Option<$name> {
                 Self::ALL.iter().copied().find(|variant| *variant as i8 == code)
             }
 
             /// The variant with this name.
-            #[must_use]
             pub fn from_name(name: &str) -> Option<$name> {
                 Self::ALL.iter().copied().find(|variant| variant.name() == name)
             }
 
             /// Its name in Kafka's tools.
-            #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $($name::$variant => stringify!($variant)),+ }
             }
@@ -72,7 +68,6 @@ coded! {
 
 impl ResourceType {
     /// The operations that exist on such a resource.
-    #[must_use]
     pub fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {
@@ -162,7 +157,6 @@ impl fmt::Display for Acl {
 
 /// Selects ACLs by their fields. `None` accepts any value, so the default selects all.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Hash)]
-#[allow(missing_docs)] // the fields of an ACL
 pub struct AclFilter {
     pub resource_type: Option<ResourceType>,
     pub name: Option<String>,

@@ -36,7 +36,6 @@ pub struct Listeners(pub alloc::vec::Vec<(Listener, Endpoint)>);
 
 impl Listeners {
     /// The endpoint of one of them, if the node has it.
-    #[must_use]
     pub fn endpoint(&self, listener: Listener) -> Option<Endpoint> {
         let (_, endpoint) = self.0.iter().find(|(of, _)| *of == listener)?;
         Some(*endpoint)

@@ -9,7 +9,6 @@ macro_rules! error_codes {
         /// The result of a request, for the peer. `None` is success.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
         #[repr(i16)]
-        #[allow(missing_docs)] // the names are Kafka's, and their meaning is documented there
         pub enum ErrorCode {
             $($name = $code,)*
         }
@@ -115,14 +114,12 @@ error_codes! {
 
 impl ErrorCode {
     /// True for success.
-    #[must_use]
     #[inline]
     pub fn is_ok(self) -> bool {
         self == ErrorCode::None
     }
 
     /// The error for a user who lacks a permission on a resource of this type.
-    #[must_use]
     pub fn denial_of(resource_type: ResourceType) -> ErrorCode {
         match resource_type {
             ResourceType::Topic => ErrorCode::TopicAuthorizationFailed,
@@ -136,7 +133,6 @@ impl ErrorCode {
     }
 
     /// Whether the user lacks a permission (Kafka's `AuthorizationException`).
-    #[must_use]
     pub fn is_denial(self) -> bool {
         ResourceType::ALL
             .iter()
@@ -144,7 +140,6 @@ impl ErrorCode {
     }
 
     /// Whether a client may send the same again and hope (Kafka's `RetriableException`).
-    #[must_use]
     pub fn is_retriable(self) -> bool {
         use ErrorCode as E;
         matches!(
@@ -181,14 +176,12 @@ impl ErrorCode {
     }
 
     /// Whether a fetch session is gone, and a fetch that begins another may be sent at once.
-    #[must_use]
     pub fn is_lost_session(self) -> bool {
         use ErrorCode as E;
         matches!(self, E::FetchSessionIdNotFound | E::InvalidFetchSessionEpoch)
     }
 
     /// Whether the answer says that the client's metadata is out of date (`InvalidMetadataException`).
-    #[must_use]
     pub fn is_stale_metadata(self) -> bool {
         use ErrorCode as E;
         matches!(

@@ -19,7 +19,6 @@ pub struct Reassignment {
 
 impl Reassignment {
     /// Whether the partition is being reassigned.
-    #[must_use]
     pub fn is_in_progress(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }

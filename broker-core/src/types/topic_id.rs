@@ -41,7 +41,6 @@ impl TopicId {
 
     /// A new id: a random UUID of version 4 whose text does not begin with a dash, as command lines want it (Kafka
     /// `Uuid.randomUuid`). None of the reserved ids is one.
-    #[must_use]
     pub fn random(rng: &mut Random) -> TopicId {
         loop {
             let most = rng.next_u64() & !0xf000 | 0x4000;

@@ -39,7 +39,6 @@ pub struct Absence {
 
 impl Absences {
     /// For a cluster of this version.
-    #[must_use]
     pub fn new(version: KafkaVersion) -> Absences {
         Absences {
             version,
@@ -66,7 +65,6 @@ impl Absences {
     }
 
     /// What was missing, as of the end of a trial.
-    #[must_use]
     pub fn list(&self, has_coordinators: bool) -> Vec<Absence> {
         let groups = |is_served: bool| -> BTreeSet<&String> {
             let clients = self.clients.values().filter(|client| client.is_served == is_served);

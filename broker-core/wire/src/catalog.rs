@@ -33,7 +33,6 @@ pub struct Catalog {
 
 impl Catalog {
     /// The catalog of a new cluster, whose id follows from the trial's seed.
-    #[must_use]
     pub fn new(seed: u64) -> Catalog {
         // Kafka draws and prints the id of a cluster as it does that of a topic.
         let cluster_id = TopicId::random(&mut Random::new(seed, "cluster id")).to_string();
@@ -44,7 +43,6 @@ impl Catalog {
     }
 
     /// Sets the authorizer that the brokers have.
-    #[must_use]
     pub fn with_authorizer(self, authorizer: Option<Authorizer>) -> Catalog {
         Catalog { authorizer, ..self }
     }
@@ -91,13 +89,11 @@ impl Catalog {
     }
 
     /// The id of the topic that has this name now.
-    #[must_use]
     pub fn id(&self, name: &str) -> Option<TopicId> {
         self.ids.get(name).copied()
     }
 
     /// The name that a topic has or had.
-    #[must_use]
     pub fn name(&self, id: TopicId) -> Option<&TopicName> {
         Some(&self.topics.get(&id)?.0)
     }
@@ -134,20 +130,17 @@ impl Catalog {
     }
 
     /// How many partitions the topic of this name has.
-    #[must_use]
     pub fn partition_count(&self, name: &str) -> Option<i32> {
         Some(self.topics.get(&self.id(name)?)?.1)
     }
 
     /// A partition, if the topic has or had it.
-    #[must_use]
     pub fn partition(&self, id: TopicId, index: i32) -> Option<TopicPartition> {
         let (_, count) = self.topics.get(&id)?;
         (0..*count).contains(&index).then(|| TopicPartition::new(id, index))
     }
 
     /// The same by the name of its topic.
-    #[must_use]
     pub fn named(&self, name: &str, index: i32) -> Option<TopicPartition> {
         self.partition(self.id(name)?, index)
     }

@@ -118,7 +118,6 @@ fn layout(api: ApiKey) -> Option<(i16, &'static [Field], &'static [Field])> {
 
 impl OldVersion {
     /// `None` if Kafka 4 has this version, or Trial does not.
-    #[must_use]
     pub fn of(key: i16, version: i16) -> Option<OldVersion> {
         let (successor, request, response) = layout(key.try_into().ok()?)?;
         (0..successor).contains(&version).then_some(OldVersion {
@@ -130,25 +129,21 @@ impl OldVersion {
     }
 
     /// The body of a request in the successor's version. `None` if it is malformed.
-    #[must_use]
     pub fn upgrade_request(self, body: &[u8]) -> Option<Bytes> {
         rewrite(self.request, body, self.version, self.successor)
     }
 
     /// The reverse of [`OldVersion::upgrade_request`].
-    #[must_use]
     pub fn downgrade_request(self, body: &[u8]) -> Option<Bytes> {
         rewrite(self.request, body, self.successor, self.version)
     }
 
     /// The body of a response in the successor's version. `None` if it is malformed.
-    #[must_use]
     pub fn upgrade_response(self, body: &[u8]) -> Option<Bytes> {
         rewrite(self.response, body, self.version, self.successor)
     }
 
     /// The reverse of [`OldVersion::upgrade_response`].
-    #[must_use]
     pub fn downgrade_response(self, body: &[u8]) -> Option<Bytes> {
         rewrite(self.response, body, self.successor, self.version)
     }

@@ -49,7 +49,6 @@ struct InFlight {
 
 impl Session {
     /// A new connection to `broker`. `number` must differ for each session of a trial.
-    #[must_use]
     pub fn new(broker: NodeId, number: u64) -> Session {
         Session {
             broker,
@@ -64,13 +63,11 @@ impl Session {
     }
 
     /// The `client.id` of the last request.
-    #[must_use]
     pub fn client_id(&self) -> Option<&ClientId> {
         self.client_id.as_ref()
     }
 
     /// Whether every frame so far has been passed on to the broker.
-    #[must_use]
     pub fn is_flushed(&self) -> bool {
         self.waiting.is_empty()
     }

@@ -10,7 +10,6 @@ use crate::numbers::thousands;
 /// A number of records. In JSON it is a number, `{"at_least": 3}`, or `null` if nothing is known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(from = "Json", into = "Json")]
-#[non_exhaustive]
 pub struct Amount {
     /// How many were seen.
     pub records: u64,
@@ -31,7 +30,6 @@ impl Amount {
     pub const UNKNOWN: Amount = Amount::at_least(0);
 
     /// Exactly this many.
-    #[must_use]
     pub const fn exact(records: u64) -> Amount {
         Amount {
             records,
@@ -40,7 +38,6 @@ impl Amount {
     }
 
     /// This many or more.
-    #[must_use]
     pub const fn at_least(records: u64) -> Amount {
         Amount {
             records,

@@ -12,7 +12,6 @@ macro_rules! causes {
         /// The setting or event without which a record would not have been counted.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
-        #[non_exhaustive]
         pub enum Cause { $(#[doc = $doc] $variant,)* }
 
         impl Cause {
@@ -20,7 +19,6 @@ macro_rules! causes {
             pub const ALL: &[(Cause, &str)] = &[$((Cause::$variant, $doc),)*];
 
             /// How a line of the results names it.
-            #[must_use]
             pub fn text(self) -> &'static str {
                 match self { $(Cause::$variant => $text,)* }
             }
@@ -106,13 +104,11 @@ impl Causes {
     }
 
     /// Whether no record has a cause.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Attributes more records of a count to a cause.
-    #[doc(hidden)]
     pub fn add(&mut self, count: Count, cause: Cause, records: u64) {
         let known = self.0.entry(count).or_default().entry(cause).or_default();
         *known = known.saturating_add(records);

@@ -21,7 +21,6 @@ impl Count {
     ];
 
     /// Its name in scenario files: that of its column, with hyphens for spaces.
-    #[must_use]
     pub fn key(self) -> &'static str {
         match self {
             Count::NotSent => "not-sent",
@@ -31,7 +30,6 @@ impl Count {
     }
 
     /// Its name as scenario files, tables and JSON spell it.
-    #[must_use]
     pub fn spellings(self) -> [String; 3] {
         [
             self.key().to_owned(),
@@ -41,20 +39,17 @@ impl Count {
     }
 
     /// The count of this name, whether its words are joined by hyphens, spaces or underscores.
-    #[must_use]
     pub fn from_name(name: &str) -> Option<Count> {
         let key = name.replace([' ', '_'], "-");
         Count::ALL.iter().copied().find(|count| count.key() == key)
     }
 
     /// Whether groups have it. Otherwise topics do.
-    #[must_use]
     pub fn is_of_groups(self) -> bool {
         super::Group::default().get(self).is_some()
     }
 
     /// What it counts. The phrase follows "records that".
-    #[must_use]
     pub fn meaning(self) -> &'static str {
         match self {
             Count::Lost => "were acknowledged, and are not in the log",

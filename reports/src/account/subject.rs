@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// What a result is about.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Subject {
     /// A topic.
     Topic(String),
@@ -18,7 +17,6 @@ pub enum Subject {
 
 impl Subject {
     /// Its name in a sentence.
-    #[must_use]
     pub fn name(&self) -> &str {
         match self {
             Subject::Topic(name) | Subject::Group(name) => name,

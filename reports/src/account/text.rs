@@ -20,11 +20,9 @@ const RARE: [Count; 5] = [
 
 impl Account {
     /// Explains the tables of several trials.
-    #[doc(hidden)]
     pub const LEGEND: &str = "Records are totals over all seeds. Lag and times are those of the worst seed.";
 
     /// `lost: 73 of 900 records in clicks, 5 of 100 records in audit (acks=1)`, unless no record is known to be so.
-    #[must_use]
     pub fn sentence(&self, count: Count) -> Option<String> {
         let mut amounts = Vec::from_iter(self.amounts(count).filter(|(_, amount)| amount.records > 0));
         amounts.sort_by_key(|(_, amount)| Reverse(amount.records));
@@ -84,7 +82,6 @@ impl Account {
     }
 
     /// `billing cannot keep up`, if there is such a group.
-    #[must_use]
     pub fn overload(&self) -> Option<String> {
         let overloaded = self.groups.iter().filter(|(_, group)| group.overloaded_trials > 0);
         let names = Vec::from_iter(overloaded.map(|(name, _)| name.as_str()));
@@ -92,15 +89,12 @@ impl Account {
     }
 
     /// A sentence for each kind of anomaly.
-    #[must_use]
     pub fn sentences(&self) -> Vec<String> {
         let anomalies = Count::ANOMALIES.iter().filter_map(|count| self.sentence(*count));
         anomalies.chain(self.overload()).collect()
     }
 
     /// A table of the topics and one of the groups, if there are any.
-    #[doc(hidden)]
-    #[must_use]
     pub fn tables(&self) -> Vec<Table> {
         Account::joint_tables(&[("", self)])
     }

@@ -17,7 +17,6 @@ const SILENT_RECORDS: f64 = 10.0;
 const UNUSUAL: f64 = 5.0;
 
 /// The number of buckets over which these rates are averaged.
-#[must_use]
 pub fn interval(rates: &[f64], bucket_seconds: f64) -> usize {
     let per_bucket = super::usual_rate(rates).unwrap_or(0.0) * bucket_seconds;
     let longest = (rates.len() / 5).max(1);
@@ -25,14 +24,12 @@ pub fn interval(rates: &[f64], bucket_seconds: f64) -> usize {
 }
 
 /// The rates to draw, one for each bucket.
-#[must_use]
 pub fn rates(rates: &[f64], bucket_seconds: f64) -> Vec<f64> {
     split_at(rates, bucket_seconds, [])
 }
 
 /// The same for a series of this record. No mean reaches across the start of a fault, since even a small effect must
 /// not appear before its cause.
-#[must_use]
 pub fn rates_of(record: &RunRecord, rates: &[f64]) -> Vec<f64> {
     let starts = record
         .all_faults()
@@ -71,7 +68,6 @@ fn split_at(rates: &[f64], bucket_seconds: f64, starts: impl IntoIterator<Item =
 
 /// Keeps the lowest and the highest rate of a bucket only if chance does not explain it, and else puts the drawn rate
 /// in its place. They were measured over `seconds`.
-#[must_use]
 pub fn range(range: &[(f64, f64)], drawn: &[f64], seconds: f64) -> Vec<(f64, f64)> {
     let unusual = |extreme: f64, mean: f64| {
         let distance = deviations(extreme * seconds) - deviations(mean * seconds);

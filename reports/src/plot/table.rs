@@ -39,7 +39,6 @@ pub enum Unit {
 
 impl Unit {
     /// A figure as people read it.
-    #[must_use]
     pub fn show(self, figure: f64) -> String {
         match self {
             Unit::Time if figure == 0.0 => "0".to_owned(),

@@ -6,7 +6,6 @@ use super::{LagRange, LagSeries, RunRecord};
 
 impl RunRecord {
     /// Whether the lag of a group covers the consumers with this name.
-    #[must_use]
     pub fn is_in_group(&self, consumer: &str) -> bool {
         self.groups.iter().filter(|group| !group.lag.is_empty()).any(|group| {
             let mut owners = group.owners.iter().filter_map(|band| band.owner.rsplit_once('/'));
@@ -15,7 +14,6 @@ impl RunRecord {
     }
 
     /// The groups' part of [`RunRecord::lag_peaks_by_partition`].
-    #[must_use]
     pub fn group_lag_peaks(&self) -> Vec<LagSeries> {
         let mut peaks = self.lag_peaks_by_partition();
         peaks.truncate(self.groups.iter().map(|group| group.lag.len()).sum());
@@ -41,7 +39,6 @@ impl RunRecord {
 
     /// The lag to draw for each partition of each group, and then of consumers without one: the highest within each
     /// bucket. Older records have that only for a reader of one partition, and else the lag at the bucket's end.
-    #[must_use]
     pub fn lag_peaks_by_partition(&self) -> Vec<LagSeries> {
         // Reversed, so that a group wins over its members if they have its name.
         let peaks = self.operations.partition_lag_peaks.iter().rev();
@@ -67,7 +64,6 @@ impl RunRecord {
     }
 
     /// What `lag(NAME)` measures, for each group and for consumers without one: the sum over their partitions.
-    #[must_use]
     pub fn lag_totals(&self) -> BTreeMap<String, Vec<u64>> {
         let mut totals: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         for lag in self.lag_by_partition() {
@@ -80,7 +76,6 @@ impl RunRecord {
     }
 
     /// The lag to draw: the highest total within each bucket. Older records have only [`RunRecord::lag_totals`].
-    #[must_use]
     pub fn lag_peaks(&self) -> BTreeMap<String, Vec<u64>> {
         let mut peaks = self.lag_totals();
         for range in &self.operations.lag_ranges {
@@ -92,7 +87,6 @@ impl RunRecord {
     }
 
     /// When clients had recovered from all faults; none if they did not, or if no fault set them back.
-    #[must_use]
     pub fn recovered_at(&self) -> Option<f64> {
         let figures = self
             .details

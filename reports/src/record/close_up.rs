@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// A short period of a trial. Its series have the same length, unless they are empty.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CloseUp {
     /// When its first bucket begins, in seconds.
     pub from: f64,
@@ -20,7 +19,6 @@ pub struct CloseUp {
 
 impl CloseUp {
     /// When its last bucket ends, in seconds.
-    #[must_use]
     pub fn until(&self) -> f64 {
         self.from + self.bucket_seconds * self.produced.len() as f64
     }

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// What became of the records of one topic, for one group. Bucket `i` has the records that were due from
 /// `i * bucket_seconds` until the next bucket begins. There are at most 400 buckets.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DelaySeries {
     /// The group's id, or the consumers' name. None if nobody reads the topic: a record is then done once it is
     /// committed and acknowledged.

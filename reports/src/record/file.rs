@@ -83,9 +83,6 @@ pub enum LoadError {
 }
 
 /// Writes the record to `path`, whole or not at all.
-///
-/// # Errors
-/// [`SaveError::Invalid`] for a record that [`load`] would refuse, [`SaveError::Io`] if the file cannot be written.
 pub fn save(record: &RunRecord, path: &Path) -> Result<(), SaveError> {
     record.validate().map_err(|why| SaveError::Invalid {
         path: path.to_owned(),
@@ -98,9 +95,6 @@ pub fn save(record: &RunRecord, path: &Path) -> Result<(), SaveError> {
 }
 
 /// Reads the record at `path`.
-///
-/// # Errors
-/// One for each way in which a file can be no record that this version understands; each says what to do about it.
 pub fn load(path: &Path) -> Result<RunRecord, LoadError> {
     let path = path.to_owned();
     let text = match crate::encoding::read(&path) {

@@ -8,7 +8,6 @@ use serde_json::ser::{Formatter, Serializer};
 use super::RunRecord;
 
 /// The record as JSON, with a newline at its end. Equal records give equal text.
-#[must_use]
 pub fn to_json(record: &RunRecord) -> String {
     let mut text = Vec::new();
     let mut serializer = Serializer::with_formatter(&mut text, Shallow::default());

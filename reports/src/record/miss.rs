@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// What it takes to draw a missed measure. Values are in the measure's unit, and times in seconds.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Miss {
     /// An index into the record's `measures`.
     pub measure: usize,

@@ -66,7 +66,6 @@ pub struct Operations {
 
 /// The lag of a group or of plain consumers, summed over their partitions.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LagRange {
     /// The group's id, or the consumers' name.
     pub of: String,
@@ -79,7 +78,6 @@ pub struct LagRange {
 /// A sign of trouble. In JSON it has the name of its measure, if it has one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Indicator {
     /// The age of the oldest record in a group's lag at the end of each bucket, in milliseconds.
     TimeLag,
@@ -107,7 +105,6 @@ pub enum Indicator {
 
 /// An [`Indicator`] over time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct IndicatorSeries {
     /// Which one.
     pub indicator: Indicator,
@@ -122,7 +119,6 @@ pub struct IndicatorSeries {
 
 impl IndicatorSeries {
     /// The series of a group, topic or program.
-    #[must_use]
     pub fn new(indicator: Indicator, of: String, values: Vec<u64>) -> IndicatorSeries {
         IndicatorSeries {
             indicator,
@@ -133,7 +129,6 @@ impl IndicatorSeries {
     }
 
     /// The values to draw: the highest that is known of each bucket.
-    #[must_use]
     pub fn peaks(&self) -> &[u64] {
         if self.highest.is_empty() {
             &self.values
@@ -176,7 +171,6 @@ pub struct ThrottleSeries {
 
 impl Operations {
     /// HTTP requests per second, for each load and each outcome that it had.
-    #[must_use]
     pub fn request_rates(&self, bucket_seconds: f64) -> Vec<(String, Vec<Option<f64>>)> {
         let names = [
             (Indicator::RequestsAccepted, "accepted"),
@@ -187,7 +181,6 @@ impl Operations {
     }
 
     /// The percentiles of each load's latency, in milliseconds.
-    #[must_use]
     pub fn request_latencies(&self) -> Vec<(String, Vec<Option<f64>>)> {
         let names = [(Indicator::RequestP50, "p50"), (Indicator::RequestP99, "p99")];
         self.lines(&names, |micros| (micros > 0).then_some(micros as f64 / 1e3))

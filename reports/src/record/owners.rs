@@ -11,7 +11,6 @@ const FINEST: f64 = 0.125;
 
 impl GroupSeries {
     /// How many of `rebalances` formed the group, before any member owned a partition.
-    #[must_use]
     pub fn forming_epochs(&self) -> usize {
         let formed = self.owners.first().map_or(0.0, |band| band.from);
         self.rebalances.partition_point(|time| *time <= formed)
@@ -21,7 +20,6 @@ impl GroupSeries {
     ///
     /// Bands are merged at ever coarser resolutions until they are few enough. A partition that had an owner at some
     /// time still has one then.
-    #[must_use]
     pub fn with_bounded_owners(mut self) -> GroupSeries {
         let end = self.owners.iter().map(|band| band.to).fold(0.0, f64::max);
         while self.owners.len() > MOST_BANDS && self.owners_from <= end && end.is_finite() {

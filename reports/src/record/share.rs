@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// The records of one share group as the partition leaders see them, at the end of each bucket.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ShareSeries {
     /// The group's id.
     pub group: String,

@@ -49,7 +49,6 @@ pub(crate) struct Entry {
 
 impl<'a> Grid<'a> {
     /// The grids of a run, by scenario.
-    #[must_use]
     pub fn all(run: &'a RunSummary) -> Vec<Grid<'a>> {
         let mut by_scenario: BTreeMap<&str, Vec<Row<'_>>> = BTreeMap::new();
         for summary in &run.scenarios {
@@ -68,7 +67,6 @@ impl<'a> Grid<'a> {
     }
 
     /// The table for a terminal, and the command that replays each cell.
-    #[must_use]
     pub fn text(&self) -> String {
         let mut lines = vec![escape::terminal(&self.title())];
         lines.extend(self.table().lines().iter().map(|line| format!("  {line}")));
@@ -84,7 +82,6 @@ impl<'a> Grid<'a> {
     }
 
     /// The same as Markdown.
-    #[must_use]
     pub fn markdown(&self) -> String {
         let mut text = format!("### {}\n\n", escape::markdown(&self.title()));
         text += &self.table().markdown();

@@ -13,9 +13,6 @@ use crate::requirements::{Kind, Requirement};
 use crate::verdict::Word;
 
 /// The XML.
-///
-/// # Errors
-/// What the writer of XML says.
 pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
     let mut suites: BTreeMap<&str, TestSuite> = BTreeMap::new();
     for scenario in &run.scenarios {
@@ -54,9 +51,6 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
 }
 
 /// The XML of any test suites, in the form that all of Trial's commands write.
-///
-/// # Errors
-/// Fails if the suites cannot be serialized.
 pub fn junit_of_suites(suites: impl IntoIterator<Item = TestSuite>) -> Result<String, quick_junit::SerializeError> {
     let mut report = Report::new("trial");
     for mut suite in suites {

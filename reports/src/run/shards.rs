@@ -15,7 +15,6 @@ impl RunSummary {
 
     /// Names the missing shards, in the form that Slurm's `--array` takes: `shards 2,5-7 of 8 are missing`. There is one
     /// sentence for each number of shards.
-    #[must_use]
     pub fn missing_shards_text(&self) -> Vec<String> {
         let of_run = |missing: &[(u16, u16)]| {
             let ranges = missing.chunk_by(|one, next| one.0.checked_add(1) == Some(next.0));

@@ -45,7 +45,6 @@ impl Default for Redactor {
 
 impl Redactor {
     /// Hides these secrets, and all tokens.
-    #[must_use]
     pub fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Redactor {
         let mut redactor = Redactor::default().with(secrets);
         redactor.hides_tokens = true;
@@ -54,7 +53,6 @@ impl Redactor {
     }
 
     /// Also hides each line of these values: as it is, between the quotes of JSON, TOML and JAAS, and in a URL.
-    #[must_use]
     pub fn with<'a>(mut self, values: impl IntoIterator<Item = &'a str>) -> Redactor {
         let mut secrets = self.secrets.to_vec();
         for line in values
@@ -85,13 +83,11 @@ impl Redactor {
     }
 
     /// Whether a text has one of the secrets.
-    #[must_use]
     pub fn has_password(&self, text: &str) -> bool {
         self.secrets.iter().any(|secret| text.contains(secret))
     }
 
     /// Redacts a complete text.
-    #[must_use]
     pub fn redact(mut self, text: &str) -> String {
         self.pending.extend_from_slice(text.as_bytes());
         String::from_utf8_lossy(&self.finish()).into_owned()
@@ -168,7 +164,6 @@ fn unicode_escaped(text: &str, is_escaped: impl Fn(char) -> bool) -> String {
 }
 
 /// Whether a text has a JSON Web Token.
-#[must_use]
 pub fn has_token(text: &str) -> bool {
     (0..text.len()).any(|at| token_length(&text.as_bytes()[at..]).is_some())
 }

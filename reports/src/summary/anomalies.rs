@@ -17,13 +17,11 @@ pub(super) struct Anomaly<'a> {
 
 impl SummaryRow {
     /// A line for each kind of anomaly with its causes, worst first.
-    #[must_use]
     pub fn record_lines(&self) -> Vec<String> {
         self.anomalies().into_iter().map(|anomaly| anomaly.text).collect()
     }
 
     /// The headline figures, and the groups that cannot keep up.
-    #[must_use]
     pub fn figures_line(&self) -> Option<String> {
         let headline = self.details.figures.headline()?;
         Some(match self.details.account.overload() {
@@ -33,7 +31,6 @@ impl SummaryRow {
     }
 
     /// The allowed findings that [`SummaryRow::record_lines`] does not cover.
-    #[must_use]
     pub fn other_findings(&self) -> Vec<&AllowedCount> {
         let mut others = Vec::from_iter(&self.allowed);
         for count in self.details.account.anomalies().into_keys() {

@@ -9,7 +9,6 @@ use crate::table::{Cell, Table};
 /// What `--baseline` found for one scenario.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct BaselineVerdict {
     /// How many figures were judged. If it is 0, the scenario was not compared, and `notes` says why.
     pub judged: u64,
@@ -37,7 +36,6 @@ pub struct BaselineVerdict {
 /// A figure in both runs, as text for a table.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Change {
     /// Its name.
     pub figure: String,
@@ -55,7 +53,6 @@ pub struct Change {
     pub is_worse: bool,
 }
 
-#[doc(hidden)]
 impl Change {
     pub const HEAD: [&str; 6] = ["figure", "baseline", "this run", "change", "interval", "verdict"];
 
@@ -74,13 +71,11 @@ impl Change {
 
 impl BaselineVerdict {
     /// Whether the comparison fails the run.
-    #[must_use]
     pub fn is_worse(&self) -> bool {
         !self.worse.is_empty()
     }
 
     /// `2 of 6 figures worse`
-    #[must_use]
     pub fn headline(&self) -> String {
         match self.judged {
             0 if self.is_added => "the scenario is new".to_owned(),
@@ -96,8 +91,6 @@ impl BaselineVerdict {
     }
 
     /// What a run that is worse has gained in return, if anything.
-    #[doc(hidden)]
-    #[must_use]
     pub fn gains(&self) -> Option<String> {
         (self.is_worse() && !self.gained.is_empty()).then(|| self.gained.join("; "))
     }
@@ -121,8 +114,6 @@ impl BaselineVerdict {
     }
 
     /// The changes, if there are any.
-    #[doc(hidden)]
-    #[must_use]
     pub fn table(&self) -> Option<Table> {
         let mut table = Table::new(Change::HEAD, 1);
         table

@@ -16,7 +16,6 @@ impl Listing {
 
 impl SummaryRow {
     /// How each requirement of the scenario ended.
-    #[must_use]
     pub fn requirements(&self) -> Requirements {
         let mut all = self.details.requirements.clone();
         for check in self.missing() {

@@ -32,19 +32,16 @@ const ROWS_WITH_LESSONS: RangeInclusive<usize> = 2..=20;
 
 /// The table with all details, the totals and the warnings, with a newline at its end. It aims at `width` terminal
 /// columns: long scenario names are shortened to fit, and reasons are wrapped. A warning stays one line, for `grep`.
-#[must_use]
 pub fn table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
     render(rows, width, colour, Length::Full)
 }
 
 /// Like [`table`], without the findings that the counts of records cover, and with only the worst topics and groups.
-#[must_use]
 pub fn standard_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
     render(rows, width, colour, Length::Standard)
 }
 
 /// Like [`table`], with only the short form of its causes for each scenario that came out as expected.
-#[must_use]
 pub fn brief_table(rows: &[SummaryRow], width: usize, colour: bool) -> String {
     render(rows, width, colour, Length::Brief)
 }

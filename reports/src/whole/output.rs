@@ -51,13 +51,11 @@ pub struct Output {
 
 impl Output {
     /// A file whose name Trial chose.
-    #[must_use]
     pub fn at(path: &Path) -> Output {
         Output::new(path, Format::Named)
     }
 
     /// A file that a flag names.
-    #[must_use]
     pub fn new(path: &Path, format: Format) -> Output {
         let is_stream = fs::metadata(path).is_ok_and(|file| {
             !file.is_dir() && (!file.is_file() || path.starts_with("/dev/fd") || standard_stream(path).is_some())
@@ -75,7 +73,6 @@ impl Output {
     }
 
     /// Whose content the file has now.
-    #[must_use]
     pub fn author(&self) -> Author {
         if self.is_stream || !self.path.exists() {
             return Author::Nobody;

@@ -5,7 +5,8 @@
 
 use core::time::Duration;
 
-use crate::history::SimTime;
+use sim_events::history::SimTime;
+
 use crate::model::{Model, Partition, Scene};
 
 /// A period that has lasted until the current tick.

@@ -6,10 +6,9 @@ use core::time::Duration;
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, Library, ProducerConfig, millis};
 use broker_core::protocol::ErrorCode;
 use broker_core::trace::ResetCause;
+use sim_scenario::scenario::{CommitMode, WorkerGroup};
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries::name_of;
-
-use crate::scenario::{CommitMode, WorkerGroup};
 
 /// The largest INT. As a time in milliseconds, it stands for "never".
 pub(crate) const NEVER_MS: u64 = i32::MAX as u64;

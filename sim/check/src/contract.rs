@@ -6,17 +6,18 @@ use core::time::Duration;
 use broker_core::config::{ANONYMOUS, BrokerConfig, TopicConfig};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, TopicName};
+use sim_events::history::SimTime;
 use sim_scenario::faults::slow_program::SlowProgram;
+use sim_scenario::scenario::{
+    Authorization, ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup,
+};
 use sim_schemas::Registry;
 
-use crate::history::SimTime;
 use crate::policy::Policy;
-use crate::scenario::{Authorization, ConsumerGroup, Invariant, Pipeline, ProducerGroup, Scenario, Time, WorkerGroup};
 use crate::verdict::Check;
 
 /// All that the checks know before a trial starts. Planned faults are not part of it: only their effects count.
 #[derive(Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct Contract {
     /// The brokers' settings.
     pub config: BrokerConfig,
@@ -55,7 +56,6 @@ pub struct Contract {
     /// The display name of each node.
     pub names: SortedMap<NodeId, String>,
     /// The node of Trial's administrator.
-    #[doc(hidden)]
     pub operator: Option<NodeId>,
     /// Whether user-defined programs take part, which may use their clients in any way.
     pub has_user_programs: bool,
@@ -70,18 +70,15 @@ pub struct Contract {
     /// The real clients that are instances of the scenario's programs.
     pub(crate) instances: SortedMap<NodeId, Instance>,
     /// Whether the history has the connections between programs, as it does in virtual time.
-    #[doc(hidden)]
     pub shows_exchanges: bool,
     /// What programs promise to do with their inputs.
     pub pipelines: Vec<Pipeline>,
     /// The checks whose allowed findings fail the trial. No rule reads this: it only selects findings to explain.
-    #[doc(hidden)]
     pub forbidden: Vec<Check>,
     /// Whether `allow` names `missing-output`.
     pub(crate) allows_missing_outputs: bool,
     pub(crate) policy: Policy,
     /// After how many sends settled records are forgotten, if ever.
-    #[doc(hidden)]
     pub forget_every: Option<usize>,
     /// What is noted about each record.
     pub(crate) records: RecordsWanted,
@@ -94,9 +91,7 @@ pub struct Contract {
 }
 
 /// What the checks note about records, besides counting them.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct RecordsWanted {
     /// Whether to file records by their delays.
     pub delays: bool,
@@ -108,16 +103,13 @@ pub struct RecordsWanted {
 }
 
 /// The records that are due in a period should be done within some time.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Objective {
     pub period: Range<SimTime>,
     pub within: Duration,
 }
 
 impl Objective {
-    #[must_use]
     pub fn new(period: Range<SimTime>, within: Duration) -> Objective {
         Objective { period, within }
     }
@@ -145,7 +137,6 @@ pub struct TopicContract {
 
 impl Contract {
     /// The contract of a scenario whose nodes have these names.
-    #[must_use]
     pub fn of(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Contract {
         let (cluster, is_from_wire) = (&scenario.cluster, scenario.is_judged_from_wire());
         let topics = scenario.topics.iter().map(|topic| TopicContract {
@@ -227,14 +218,12 @@ impl Contract {
     }
 
     /// Turns on every kind of rule, as a scenario's `self_test` does. It is for code that hosts or changes the core.
-    #[must_use]
     pub fn with_self_test(mut self) -> Contract {
         self.policy.is_self_test = true;
         self
     }
 
     /// Adds the real clients: the node of the `command`, and a node for each of [`Scenario::instances`].
-    #[must_use]
     pub fn with_real_clients(mut self, scenario: &Scenario, command: NodeId, instances: &[NodeId]) -> Contract {
         let programs = || {
             scenario
@@ -262,22 +251,16 @@ impl Contract {
     }
 
     /// The name of the real program that a node is an instance of.
-    #[doc(hidden)]
-    #[must_use]
     pub fn program_of(&self, node: NodeId) -> Option<&str> {
         Some(&self.instances.get(&node)?.program)
     }
 
     /// Whether a client is one of those that the trial is about: the real ones, or all if there are none.
-    #[doc(hidden)]
-    #[must_use]
     pub fn is_under_test(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.real_clients.contains(&node)
     }
 
     /// The same without the command, which may stop consuming whenever it likes.
-    #[doc(hidden)]
-    #[must_use]
     pub fn is_service(&self, node: NodeId) -> bool {
         self.real_clients.is_empty() || self.instances.contains_key(&node)
     }

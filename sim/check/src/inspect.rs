@@ -3,18 +3,16 @@
 use broker_core::protocol::{Record, RecordBatch};
 use broker_core::trace::LogState;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Uid};
 
 use crate::Checks;
-use crate::history::{At, Uid};
+pub use crate::kafka::topic_key;
 use crate::log::producers::{begin_at, replay};
 use crate::model::Batch;
 use crate::model::records::Stage;
 use crate::model::transactions::Status;
 
-pub use crate::kafka::topic_key;
-
 /// A committed record of a user's topic.
-#[non_exhaustive]
 pub struct StoredRecord {
     pub uid: Uid,
     pub offset: Offset,
@@ -34,7 +32,6 @@ pub fn log_state(log: &[RecordBatch], leads: Option<LeaderEpoch>, start: Option<
     state
 }
 
-#[doc(hidden)]
 impl Checks {
     pub fn now(&self) -> At {
         self.now

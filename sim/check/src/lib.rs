@@ -36,18 +36,16 @@ mod dispatch;
 mod durability;
 mod external;
 mod groups;
-#[doc(hidden)]
 pub mod inspect;
 mod kafka;
 mod liveness;
 mod log;
 mod model;
-#[doc(hidden)]
 mod outputs;
 mod policy;
-#[doc(hidden)]
 pub mod programs;
 mod quorum;
+mod readers;
 mod real_brokers;
 mod replication;
 mod route;
@@ -59,9 +57,7 @@ mod share_route;
 mod throttling;
 mod traffic;
 mod transactions;
-#[doc(hidden)]
 mod verdict;
-#[doc(hidden)]
 pub mod view;
 mod wire;
 
@@ -72,12 +68,13 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
-use sim_history::history::OfferedLoad;
-use sim_history::{clocks, history, mark, units, words};
-use sim_scenario::scenario;
+use reports::units;
+use sim_events::history::{
+    self, At, Entry, Environment, Link, NOWHERE, Neglect, Observer, OfferedLoad, Printed, Traffic,
+};
+use sim_events::{clocks, mark, words};
+use sim_scenario::scenario::{self, Scenario};
 
-use crate::history::{At, Entry, Environment, Link, NOWHERE, Neglect, Observer, Printed, Traffic};
-use crate::scenario::Scenario;
 use crate::verdict::Findings;
 use deadline::{Deadline, Excuses, Who, slack};
 use liveness::settling::Settling;
@@ -86,32 +83,23 @@ use model::nodes::Nodes;
 use model::sightings::Sightings;
 use model::witness::{Draft, Noted};
 use policy::Policy;
-use programs::{Comparison, Observed, Reported, Reporter, linked_judge};
+use programs::{Comparison, Observed, Reported, Reporter};
 use rules::Rules;
 
-#[doc(hidden)]
+pub use crate::readers::id_set::IdSet;
+pub use crate::readers::ids::{id_of, protobuf_fields};
+pub use crate::readers::log_line::{error_line, log_message};
 pub use account::{LostRecord, delays, records};
-#[doc(hidden)]
 pub use contract::RecordsWanted;
 pub use contract::{Contract, TopicContract};
 pub use model::external::Derived;
-#[doc(hidden)]
 pub use model::sightings::FailedStep;
-#[doc(hidden)]
 pub use policy::MODEL_DEFECT;
 pub use policy::{RuleInfo, RuleKind, Tier};
-#[doc(hidden)]
 pub use programs::Distinct;
 pub use programs::{Sequence, Step, StepKind};
-#[doc(hidden)]
 pub use real_brokers::is_checked_on_kafka;
 pub use rules::RULES;
-#[doc(hidden)]
-pub use sim_readers::id_set::IdSet;
-pub use sim_readers::ids::{id_of, protobuf_fields};
-#[doc(hidden)]
-pub use sim_readers::log_line::{error_line, log_message};
-#[doc(hidden)]
 pub use verdict::model_defect;
 
 /// All checks of one trial.
@@ -158,16 +146,12 @@ pub struct Judged {
     /// Records that somebody was promised to keep: their sends were answered ok with `acks=1` or `acks=all`.
     pub promised: u64,
     /// What happened to the records of each topic and group.
-    #[doc(hidden)]
     pub account: reports::account::Account,
     /// The records that `account` counts as lost.
-    #[doc(hidden)]
     pub lost: Vec<LostRecord>,
     /// When each record was due and done, as far as [`Checks::with_records`] asked for that.
-    #[doc(hidden)]
     pub records: records::Records,
     /// What the scenario's producers were offered.
-    #[doc(hidden)]
     pub load: OfferedLoad,
     /// What all consumer groups together did.
     pub groups: GroupTotals,
@@ -179,37 +163,29 @@ pub struct Judged {
     /// What could not be checked, in a trial that is judged from the wire.
     pub unchecked: Vec<String>,
     /// What a verdict on pipelines assumes, in sentences that are the same for every seed.
-    #[doc(hidden)]
     pub warnings: Vec<String>,
     /// Why what was checked does not amount to a pass.
     pub undecided: Option<String>,
     /// The witnesses of findings about real programs, as values.
-    #[doc(hidden)]
     pub sequences: Vec<Sequence>,
     /// With real programs, the earliest finding of each cause that may fail the trial.
-    #[doc(hidden)]
     pub distinct: Vec<Distinct>,
     /// What was compared, for each pipeline.
-    #[doc(hidden)]
     pub compared: Vec<reports::checked::Counts>,
     /// The same with names, and with the invariants. `None` without pipelines and real programs.
-    #[doc(hidden)]
     pub checked: Option<reports::checked::Checked>,
     /// Whether each invariant that was run held, by its index. `None` if its command broke.
-    #[doc(hidden)]
     pub invariants: std::collections::BTreeMap<usize, Option<bool>>,
 }
 
 impl Checks {
     /// The checks of a trial of `scenario`, whose nodes people call so. Which faults are planned makes no difference:
     /// only what affects somebody counts.
-    #[must_use]
     pub fn new(scenario: &Scenario, names: &SortedMap<NodeId, String>) -> Checks {
         Checks::of(&Contract::of(scenario, names))
     }
 
     /// The checks of a trial under `contract`, with every rule that its evidence supports.
-    #[must_use]
     pub fn of(contract: &Contract) -> Checks {
         let (mut nodes, mut rules) = (Nodes::new(&contract.names, contract.round_trips), Rules::new(contract));
         nodes.disturbances.clients.extend(contract.real_clients.iter().copied());
@@ -246,7 +222,6 @@ impl Checks {
     }
 
     /// The same for a trial in which programs of a user may take part, which use their clients as they like.
-    #[must_use]
     pub fn with_own_programs(mut self, has_any: bool) -> Checks {
         self.model.contract.has_user_programs = has_any;
         self.policy.has_programs |= has_any;
@@ -254,8 +229,6 @@ impl Checks {
     }
 
     /// Asks for [`Judged::records`]. Only the list of sends can still be asked for after the first event.
-    #[doc(hidden)]
-    #[must_use]
     pub fn with_records(mut self, change: impl FnOnce(&mut RecordsWanted)) -> Checks {
         let contract = &mut self.model.contract;
         change(&mut contract.records);
@@ -266,7 +239,6 @@ impl Checks {
     }
 
     /// Switches off the [`RULES`] for which `keep` returns false. Call it before the first event.
-    #[must_use]
     pub fn with_rules(mut self, keep: impl Fn(RuleInfo) -> bool) -> Checks {
         self.rules.retain(&keep);
         self
@@ -274,9 +246,6 @@ impl Checks {
 
     /// Whether the cluster has recovered and drained: one controller, every partition led and wholly committed, every
     /// replica in sync, every send ended, every consumer at the end.
-    ///
-    /// # Errors
-    /// What is still waited for, one line each.
     pub fn settled(&self) -> Result<(), Vec<String>> {
         self.settled_at(self.now)
     }
@@ -288,37 +257,29 @@ impl Checks {
     }
 
     /// How many records have been judged and forgotten, and the highest uid among them.
-    #[doc(hidden)]
     #[inline]
-    #[must_use]
     pub fn forgotten(&self) -> (usize, Option<history::Uid>) {
         let sends = &self.model.sends;
         (sends.sends.end() - sends.sends.count(), sends.last_forgotten)
     }
 
     /// Whether this record is one of them.
-    #[doc(hidden)]
-    #[must_use]
     pub fn has_forgotten(&self, uid: history::Uid) -> bool {
         self.model.sends.has_forgotten(uid)
     }
 
     /// The findings so far.
-    #[must_use]
     pub fn findings(&self) -> &Findings {
         &self.findings
     }
 
     /// Says when the first fault took effect, since the history does not show every kind. No ruling depends on it.
-    #[doc(hidden)]
-    #[must_use]
     pub fn with_first_fault(mut self, time: Option<history::SimTime>) -> Checks {
         self.sightings.first_fault = time;
         self
     }
 
     /// The findings, once nothing more will happen.
-    #[must_use]
     pub fn finish(mut self, end: Finish<'_>) -> Judged {
         self.model.assess_losses(u64::MAX);
         self.rules
@@ -355,7 +316,7 @@ impl Checks {
         let observed = Observed::new(&self.model, &self.nodes, self.now);
         let has_programs = !contract.real_clients.is_empty();
         let checked = (has_programs || !contract.pipelines.is_empty())
-            .then(|| linked_judge().checked(&observed, &pipelines.counts, &invariants.held));
+            .then(|| programs::checked::checked(observed.contract, &pipelines.counts, &invariants.held));
         let (distinct, sequences) = if has_programs {
             let reported = Reported {
                 findings: &mut self.findings,
@@ -363,7 +324,7 @@ impl Checks {
                 drafts: &self.drafts,
                 output: &self.output,
             };
-            linked_judge().explain(&observed, reported)
+            programs::explain(&observed, reported)
         } else {
             (Vec::new(), Vec::new())
         };
@@ -401,7 +362,7 @@ impl Checks {
         let mut scene = scene!(self, self.now, NOWHERE);
         scene.reporter = rules::OUTPUTS;
         let observed = Observed::new(&self.model, &self.nodes, self.now);
-        linked_judge().check(&observed, &mut Reporter(scene), end)
+        programs::pipelines::check(&observed, &mut Reporter(scene), end)
     }
 
     /// Ends the wait for programs that have lost a record and then fallen silent. It looks once in each silence.
@@ -416,7 +377,7 @@ impl Checks {
         {
             self.examined_silence = since;
             let observed = Observed::new(&self.model, &self.nodes, now);
-            self.model.external.is_decided |= linked_judge().has_certain_loss(&observed);
+            self.model.external.is_decided |= programs::pipelines::late::has_certain_loss(&observed);
         }
     }
 
@@ -437,7 +398,7 @@ impl Checks {
     fn environment_changed(&mut self, at: At, node: NodeId, event: &Environment) {
         self.model.external.environment_changed(at, node, event);
         if let Environment::Listed(listing) = event {
-            let rows = linked_judge().rows(&self.model.contract.pipelines[listing.pipeline], listing);
+            let rows = programs::listings::read(&self.model.contract.pipelines[listing.pipeline], listing);
             self.model.external.listed(at, listing, rows);
         }
         let Some(loss) = self.nodes.environment_changed(at, node, event) else {
@@ -561,12 +522,12 @@ impl Observer for Checks {
 
     fn stores_to_search(&self) -> Vec<NodeId> {
         self.observed_pipelines()
-            .map_or_else(Vec::new, |trial| linked_judge().stores_to_search(&trial))
+            .map_or_else(Vec::new, |trial| programs::pipelines::late::stores_to_search(&trial))
     }
 
     fn awaits_outputs(&self, now: At) -> bool {
         self.observed_pipelines()
-            .is_some_and(|trial| linked_judge().awaits_outputs(&trial, now))
+            .is_some_and(|trial| programs::pipelines::late::are_awaited(&trial, now))
     }
 
     fn invariant_input(&self, invariant: usize) -> Result<Vec<u8>, String> {

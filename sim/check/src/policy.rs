@@ -1,16 +1,14 @@
 //! The kinds of rule, and what a violation of each means for a trial.
 
 use broker_core::config::Quirks;
-use sim_history::verdict::{Check, Weakness};
-
-use crate::scenario::{Expectation, Scenario};
+use sim_events::checks::{Check, Weakness};
+use sim_scenario::scenario::{Expectation, Scenario};
 
 /// Why a trial of a user's programs is inconclusive if a self-check fails.
 pub const MODEL_DEFECT: &str = "Trial is at fault, not your program";
 
 /// What callers select a rule by.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct RuleInfo {
     /// Its name.
     pub name: &'static str,
@@ -22,7 +20,6 @@ pub struct RuleInfo {
 
 /// What a rule asks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum RuleKind {
     /// Did a client get what Kafka or a pipeline promises? This includes coarse stalls.
     Guarantee,

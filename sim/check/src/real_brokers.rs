@@ -50,7 +50,6 @@ pub(crate) const RULES: &[(&str, &[Check])] = &[
 const SETTLING: [Check; 3] = [L1, L2, L8];
 
 /// Whether a trial on real Kafka can have a finding of this check.
-#[must_use]
 pub fn is_checked_on_kafka(check: Check) -> bool {
     SETTLING.contains(&check) || RULES.iter().any(|(_, checks)| checks.contains(&check))
 }

@@ -6,9 +6,9 @@
 
 use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::NodeId;
+use sim_events::history::{At, Entry, Environment, NOWHERE, ShareStep, What};
 
 use crate::Checks;
-use crate::history::{At, Entry, Environment, NOWHERE, ShareStep, What};
 use crate::model::groups::group_of;
 use crate::model::placement::PlacedBatch;
 use crate::model::{Change, QuorumUpdate};

@@ -15,8 +15,6 @@ pub(crate) use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch,
 pub(crate) use crate::Finish;
 pub(crate) use crate::calm::Calm;
 pub(crate) use crate::contract::Contract;
-pub(crate) use crate::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
-pub(crate) use crate::history::{Entry, Link, Neglect, ShareEvent, Traffic};
 pub(crate) use crate::model::groups::Group;
 pub(crate) use crate::model::groups::commit::Commit;
 pub(crate) use crate::model::groups::coordinators::Term;
@@ -30,6 +28,8 @@ pub(crate) use crate::model::{
     ReplicaRef, ReplicaSet, Restart, RoleChange, Scene, StateChange, Truncation, Watermark,
 };
 pub(crate) use crate::policy::Tier;
+pub(crate) use sim_events::history::{At, CommitEnded, PolledRecord, ProcessEnded, Processing};
+pub(crate) use sim_events::history::{Entry, Link, Neglect, ShareEvent, Traffic};
 
 /// Reports a violation in a replica, a log, a partition or the quorum: the check, the shape that groups findings of one
 /// cause, and a format string that continues the name of the subject. It is only formatted if the finding is kept.

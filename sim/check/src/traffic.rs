@@ -5,9 +5,9 @@
 
 use broker_core::config::millis;
 use broker_core::protocol::{Request, Response};
+use sim_events::history::{At, Link, Traffic};
 
 use crate::Checks;
-use crate::history::{At, Link, Traffic};
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::share::{ShareExchange, is_share_request};
 use crate::model::transactions::refused_producers;

@@ -3,9 +3,9 @@
 use core::fmt::Display;
 use core::iter::{once, once_with};
 
-pub(crate) use sim_history::verdict::{Ruling as Worded, *};
+pub(crate) use sim_events::checks::{Ruling as Worded, *};
+use sim_events::history::At;
 
-use crate::history::At;
 use crate::policy::{MODEL_DEFECT, Policy, RuleInfo, Treatment};
 
 #[derive(Clone, PartialEq, Eq, Debug)]

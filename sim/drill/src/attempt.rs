@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::requirements::Requirements;
-use sim_engine::runner::Outcome;
+use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::toml_file::error::ScenarioError;
@@ -20,7 +20,6 @@ use crate::{live, present};
 
 /// What trials are run for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Purpose {
     /// The outcome needs a timeline, and no files are kept.
     Layout,

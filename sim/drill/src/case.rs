@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::AcksSetting;
 use reports::requirements::{self, Requirement, Requirements};
-use sim_engine::runner::outcome::{Limit, unmodelled_options};
-use sim_history::verdict::Check;
+use sim_events::checks::Check;
+use sim_runner::trial::outcome::{Limit, unmodelled_options};
 use sim_scenario::scenario::measures::{Aggregate, Quantity};
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::scenario::{CommitMode, Expectation, Measure, Scenario};

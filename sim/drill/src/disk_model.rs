@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use reports::account::Count;
-use sim_engine::runner::Outcome;
-use sim_history::verdict::Check;
+use sim_events::checks::Check;
+use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
 use sim_scenario::toml_file::error::ScenarioError;

@@ -6,7 +6,7 @@ use broker_core::config::ProducerConfig;
 use broker_core::protocol::{CoordinatorType, NewTopic};
 use broker_core::types::TopicName;
 use broker_core::{group, transaction};
-use sim_engine::runner::Outcome;
+use sim_runner::trial::Outcome;
 use sim_scenario::scenario::{Cluster, InternalTopic, Scenario, Topic, WorkerGroup};
 
 pub(crate) const OFFSETS: &str = TopicName::CONSUMER_OFFSETS;

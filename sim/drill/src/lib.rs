@@ -8,7 +8,6 @@
 //!
 //! Each case is an ordinary scenario, and the caller runs the trials. `docs/drill.md` says what users see.
 #![forbid(unsafe_code)]
-#![expect(missing_docs, reason = "its items are public only for `sim-command`")]
 
 mod assumed;
 mod attempt;

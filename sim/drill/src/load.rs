@@ -4,7 +4,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_core::config::{AcksSetting, Behaviour, Library, ProducerConfig};
-use sim_history::verdict::Check;
+use sim_events::checks::Check;
 use sim_scenario::scaled::scaled;
 use sim_scenario::scenario::{Keys, ProducerGroup, RateChange, Scenario, Topic, WorkerGroup, WorkerProgram};
 

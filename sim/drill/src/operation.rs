@@ -1,12 +1,11 @@
 //! What an operator does to a running cluster. A cure is a list of these.
 
+use reports::units::duration;
 use serde::{Deserialize, Serialize};
-use sim_history::units::duration;
 
 /// The variants are declared in the order in which they are safe to apply.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(tag = "operation", rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Operation {
     /// A change that Kafka's tools cannot make: more brokers, controllers, zones or disks, or a newer Kafka.
     Provision {
@@ -76,7 +75,6 @@ pub(crate) fn is_dynamic(setting: &str) -> bool {
 
 /// A partition's replicas, with the preferred leader first.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Move {
     pub partition: u32,
     pub from: Vec<u32>,
@@ -84,7 +82,6 @@ pub struct Move {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Setting {
     pub name: String,
     pub from: String,

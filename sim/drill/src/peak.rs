@@ -3,7 +3,7 @@
 use reports::account::Count;
 use reports::numbers::decimal;
 use reports::requirements::{Requirements, Status};
-use sim_engine::runner::outcome::{Limit, Limited};
+use sim_runner::trial::outcome::{Limit, Limited};
 use sim_scenario::scenario::Scenario;
 use sim_scenario::toml_file::error::ScenarioError;
 

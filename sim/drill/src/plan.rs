@@ -3,23 +3,20 @@
 use std::collections::BTreeSet;
 
 use reports::requirements::{self, Requirement, Requirements};
-use sim_engine::runner::outcome::Limit;
+use sim_runner::trial::outcome::Limit;
 use sim_scenario::scenario::{Hardware, Scenario};
 
-use crate::case;
-use crate::classes;
 use crate::clients::commits_record_in_progress;
 use crate::failure::{self, Failure};
 use crate::kind::Kind;
 use crate::layout::Domain;
-use crate::present;
 use crate::results::{Load, Subject};
+use crate::{case, classes, present};
 
 /// With more than this share of one broker's bandwidth, topics can slow each other down.
 const HEAVY: f64 = 0.05;
 
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     pub seed: u64,
     /// The names of the kinds to try; all, if it is empty.

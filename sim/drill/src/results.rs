@@ -13,7 +13,6 @@ use crate::operation::Operation;
 
 /// The content of `drill.json`.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Results {
     pub schema_version: u32,
     pub build: String,
@@ -63,7 +62,6 @@ pub struct Results {
 
 /// The verified cure of one weakness, for all the topics and groups that have it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Procedure {
     /// The text of its cause.
     pub weakness: String,
@@ -83,7 +81,6 @@ pub struct Procedure {
 
 /// The cluster as the scenario describes it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Present {
     pub brokers: Vec<u32>,
     /// The release of Kafka that the scenario follows.
@@ -121,7 +118,6 @@ pub struct Present {
 
 /// A setting that throttles replication. Without a broker or a topic, it is the cluster's default.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Throttle {
     pub broker: Option<u32>,
     pub topic: Option<String>,
@@ -131,7 +127,6 @@ pub struct Throttle {
 
 /// The user's files, as `described.imported` names them.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Imported {
     pub folder: String,
     pub files: Vec<String>,
@@ -143,7 +138,6 @@ pub struct Imported {
 
 /// The resources from which Strimzi runs the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Strimzi {
     pub cluster: String,
     pub namespace: Option<String>,
@@ -157,7 +151,6 @@ pub struct Strimzi {
 
 /// The clients that stand in for unknown ones.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AssumedClients {
     /// The producers that are Java's because their library is unknown.
     pub producers: BTreeSet<String>,
@@ -169,7 +162,6 @@ pub struct AssumedClients {
 
 /// A failure, rerun with the defaults of another library for the assumed producers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct WeakerDefaults {
     pub library: String,
     /// The records that their topics lost. It is absent if the trial had no verdict.
@@ -179,7 +171,6 @@ pub struct WeakerDefaults {
 
 /// One trial of one failure.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Row {
     /// Its index among the planned rows.
     pub number: usize,
@@ -208,7 +199,6 @@ pub struct Row {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Load {
     /// The scenario's rates and keys.
     Full,
@@ -218,7 +208,6 @@ pub enum Load {
 
 /// What a failure did to one subject.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cell {
     pub subject: Subject,
     #[serde(flatten)]
@@ -263,7 +252,6 @@ pub struct Cell {
 
 /// A setting that a trial points to.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Suspect {
     /// The clients that have it, unless the cell's subject or the cluster does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -275,7 +263,6 @@ pub struct Suspect {
 
 /// For a group, the counts are of skipped, repeated and out-of-order records. Times are in seconds.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Figures {
     pub lost: Amount,
     pub duplicated: Amount,
@@ -292,7 +279,6 @@ pub struct Figures {
 /// The worst comes last.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Harm {
     /// The failover took longer than Kafka's default timeouts explain.
     SlowFailover,
@@ -313,7 +299,6 @@ pub enum Harm {
 
 /// A missed bound or a violated check.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Miss {
     pub name: String,
     pub evidence: String,
@@ -326,7 +311,6 @@ pub struct Miss {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cause {
     /// The setting or key at fault, with its owner if the subject can have several.
     pub setting: String,
@@ -347,7 +331,6 @@ pub struct Cause {
 }
 
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cured {
     #[serde(flatten)]
     pub figures: Figures,
@@ -400,7 +383,6 @@ impl Results {
         }
     }
 
-    #[doc(hidden)]
     pub fn listing(&self) -> Listing {
         let mut requirements = self.requirements.clone();
         // Another shard may put to the test what this one did not.

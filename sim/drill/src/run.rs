@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reports::demands::{Demand, Demands, Dimension, Kind as DemandKind};
 use reports::requirements::{self, Requirement, Requirements, Status};
-use sim_engine::runner::outcome::Limit;
-use sim_engine::sweep::summary::omissions;
-use sim_engine::sweep::{demands, identity};
+use sim_runner::sweep::summary::omissions;
+use sim_runner::sweep::{demands, identity};
+use sim_runner::trial::outcome::Limit;
 use sim_scenario::scenario::{Expectation, Measure, Scenario};
 use sim_scenario::toml_file::error::ScenarioError;
 use sim_scenario::toml_file::libraries;
@@ -15,22 +15,21 @@ use sim_scenario::toml_file::libraries;
 use crate::attempt::{Attempt, Purpose, Trials, judged};
 use crate::classes::{self, Selection};
 use crate::cure::applied;
-use crate::defaults::NEW_TOPIC;
+use crate::defaults::{self, NEW_TOPIC};
 use crate::failure::Failure;
 use crate::judge::latencies;
 use crate::kind::Kind;
-use crate::layout::Domain;
+use crate::layout::{self, Domain};
 use crate::plan::{Bases, Options, Planned, plan};
 use crate::results::{Load, Procedure, Results, Subject, WeakerDefaults};
 use crate::stored::SCHEMA_VERSION;
 use crate::treatment::Treatment;
-use crate::{assumed, case, coordinators, defaults, described, layout, peak, present, risks};
+use crate::{assumed, case, coordinators, described, peak, present, risks};
 
 /// A cure can uncover another weakness, which is then cured too, in up to this many reruns.
 const ROUNDS: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum DrillError {
     #[error(
         "a drill needs to see inside its clients, but this scenario is judged from the wire\n  hint: remove its programs, pipelines, `value` templates and `evidence`; for real programs, use `trial hunt FILE --exec`"
@@ -47,7 +46,6 @@ pub enum DrillError {
 }
 
 /// A finished drill.
-#[non_exhaustive]
 pub struct Drill {
     pub results: Results,
     /// The text of the user's scenario with the verified cures for single failures, if there are any.

@@ -11,7 +11,6 @@ pub const FILE: &str = "drill.json";
 pub(crate) const SCHEMA_VERSION: u32 = 1;
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StoredError {
     #[error("failed to read {0}: {1}; name a folder that `trial drill --out` wrote")]
     Read(PathBuf, io::Error),

@@ -73,13 +73,11 @@ impl Drop for Guard {
 }
 
 /// What was refused first on this thread since its last [`Guard`] was made.
-#[must_use]
 pub fn refusal() -> Option<Refusal> {
     REFUSAL.with_borrow(Clone::clone)
 }
 
 /// The same, which is forgotten.
-#[must_use]
 pub fn take_refusal() -> Option<Refusal> {
     REFUSAL.take()
 }

@@ -10,18 +10,10 @@
 //! release, `assumptions` lists what no file says, `risks` what no trial can show, `origins` where each value came from, and `text` writes
 //! the scenario. [`patch`] goes the other way, from a drill's cures to changes of the files.
 //! [`compose`] is public for `sim-init`, which reads the other services of Compose files.
-//!
-//! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
 mod assumptions;
 mod cluster;
-#[allow(
-    missing_docs,
-    clippy::missing_errors_doc,
-    clippy::must_use_candidate,
-    reason = "only for `sim-init`"
-)]
 pub mod compose;
 mod describe;
 mod file;
@@ -97,9 +89,6 @@ pub struct Import {
 }
 
 /// Makes a scenario of `sources`. `folder` leads from the scenario's folder to the one where their paths start.
-///
-/// # Errors
-/// What cannot be read, what the real broker or client would not start with, or that nothing would be kept.
 pub fn import(sources: &[Source], folder: &str, options: Options<'_>) -> Result<Import, Vec<Message>> {
     let mut found = formats::read(sources, options)?;
     let mut files = Vec::new();

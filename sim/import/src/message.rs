@@ -19,7 +19,6 @@ pub struct Message {
 
 impl Message {
     /// A message about `location`.
-    #[must_use]
     pub fn new(location: impl Into<String>, text: impl Into<String>, hint: impl Into<String>) -> Message {
         Message {
             location: location.into(),

@@ -28,7 +28,6 @@ pub struct Source {
 
 impl Source {
     /// Splits an argument of `--from`, which is `PATH` or `KIND=PATH`.
-    #[must_use]
     pub fn split(argument: &str) -> (Option<Kind>, &str) {
         match argument.split_once('=').map(|(kind, path)| (Kind::named(kind), path)) {
             Some((Some(kind), path)) => (Some(kind), path),
@@ -82,13 +81,11 @@ impl Options<'_> {
 }
 
 /// The folder of a file.
-#[must_use]
 pub fn folder(path: &str) -> &Path {
     Path::new(path).parent().unwrap_or(Path::new(""))
 }
 
 /// The path without `.`, and without the `..` that follow a folder.
-#[must_use]
 pub fn normal(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for part in path.components() {

@@ -22,9 +22,6 @@ pub struct Stack<'a> {
 
 impl<'a> Stack<'a> {
     /// `programs` names the services that the user has a command for. There must be a source.
-    ///
-    /// # Errors
-    /// When a file cannot be read, or has another format.
     pub fn load(
         sources: &[Source],
         options: Options<'a>,

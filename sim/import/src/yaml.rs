@@ -55,13 +55,11 @@ impl Node {
     }
 
     /// Its file and line.
-    #[must_use]
     pub fn location(&self) -> String {
         format!("{}:{}", self.path, self.line)
     }
 
     /// The value at a path such as `spec.replicas`.
-    #[must_use]
     pub fn get(&self, path: &str) -> Option<&Node> {
         path.split('.').try_fold(self, |node, step| {
             Some(&node.entries().iter().find(|(key, _)| key == step)?.1)
@@ -69,7 +67,6 @@ impl Node {
     }
 
     /// The text of a scalar.
-    #[must_use]
     pub fn text(&self) -> Option<&str> {
         match &*self.content {
             Content::Text(text, _) => Some(text),
@@ -107,13 +104,11 @@ impl Node {
     }
 
     /// The text of the scalar at a path.
-    #[must_use]
     pub fn text_at(&self, path: &str) -> Option<&str> {
         self.get(path)?.text()
     }
 
     /// The keys and values of a mapping.
-    #[must_use]
     pub fn entries(&self) -> &[(String, Node)] {
         match &*self.content {
             Content::Map(entries) => entries,
@@ -122,7 +117,6 @@ impl Node {
     }
 
     /// The items of a list. A scalar is a list of itself.
-    #[must_use]
     pub fn items(&self) -> &[Node] {
         match &*self.content {
             Content::List(items) => items,

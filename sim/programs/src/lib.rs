@@ -2,25 +2,26 @@
 //!
 //! [`programs`] loads a scenario and builds its commands, with those of its `databases`, `containers` and `builtin`
 //! hosts. [`portable`] keeps this machine's paths and the user's secrets out of what is written.
-//!
-//! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
-#![expect(missing_docs, reason = "its items are public only for `sim-command` and `sim-init`")]
 
 pub mod builtin;
 pub mod containers;
 pub mod databases;
 pub mod docker;
 mod error;
+pub mod executors;
+pub mod gateway;
+pub mod http;
 mod identify;
+pub mod images;
 pub mod kafka;
 pub mod portable;
 pub mod programs;
-pub mod real_time;
+mod security;
 pub mod temporary;
-pub mod virtual_time;
 
-use sim_engine::runner::{self, Outcome, Wanted};
+use sim_runner::trial as runner;
+use sim_runner::trial::{Outcome, Wanted};
 use sim_scenario::scenario::Scenario;
 use sim_world::world::external::{Gateway, Site};
 

@@ -6,14 +6,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use reports::escape;
-use sim_engine::load::files::{self, Loaded};
-use sim_gateway::{Command, Echo, Watch};
+use sim_runner::load::files::{self, Loaded};
 use sim_scenario::faults::target::EXTERNAL;
 use sim_scenario::scenario::{self, Limits, MainCommand, Query, Ready, Scenario, Time};
 use sim_scenario::toml_file::assignment::Assignment;
 
 use super::error::LoadError;
-use super::{builtin, containers, databases, portable};
+use super::{containers, portable};
+use crate::builtin::commands as builtin;
+use crate::databases::commands as databases;
+use crate::gateway::{Command, Echo, Watch};
 
 /// Reads a file whose programs are to run in virtual time. `command` replaces its own.
 pub fn load_virtual(path: &Path, command: &[OsString], assignments: &[Assignment]) -> Result<Loaded, LoadError> {
@@ -38,7 +40,7 @@ pub fn load_in(time: Time, path: &Path, command: &[OsString], assignments: &[Ass
     if scenario.programs.is_empty() && scenario.command.is_none() {
         return Err(LoadError::NothingToExec);
     }
-    sim_hosts::load::Plan::new(&portable::attach(scenario)).map_err(LoadError::Host)?;
+    crate::builtin::requests::Plan::new(&portable::attach(scenario)).map_err(LoadError::Host)?;
     databases::prepare(scenario, &base(path)).map_err(LoadError::Host)?;
     if cfg!(virtual_time) && scenario.programs.iter().any(|group| group.image.is_some()) {
         // This fills the cache, so that no trial's time limit pays for it.

@@ -1,7 +1,6 @@
 //! The known word that a mistyped one was probably meant to be.
 
 /// The candidate closest to `word`, if it is close enough to be what was meant.
-#[must_use]
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let plain = |text: &str| text.to_lowercase().replace(['_', '-', '.', ' '], "");
     let wanted = plain(word);

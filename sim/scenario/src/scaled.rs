@@ -6,7 +6,6 @@ use broker_core::random::Random;
 
 /// `duration` times `factor`, to the nearest nanosecond. Nothing for factors that are not above 0, and the longest
 /// duration for those that lead beyond it.
-#[must_use]
 pub fn scaled(duration: Duration, factor: f64) -> Duration {
     let seconds = duration.as_secs() as f64 + f64::from(duration.subsec_nanos()) / 1e9;
     let product = seconds * factor;

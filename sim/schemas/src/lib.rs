@@ -4,8 +4,6 @@
 //! checks and a replay each keep their own. Records are JSON on Trial's side, whatever their format.
 //!
 //! Only the `trial` command enables `formats`. Without it no library of a format is compiled, and no schema registers.
-//!
-//! Internal to Trial: depend on `sim`, which re-exports what is stable.
 #![forbid(unsafe_code)]
 
 mod codec;

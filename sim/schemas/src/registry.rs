@@ -44,9 +44,6 @@ pub(crate) struct Schema {
 
 impl Registry {
     /// Adds a schema to its subject unless it is there, and returns its id and version.
-    ///
-    /// # Errors
-    /// Why the schema is invalid, or that the registry is full.
     pub fn register(&mut self, registration: &Registration) -> Result<(u32, i32), String> {
         let (schema, subject) = (self.parse(registration)?, &registration.subject);
         if let Some(found) = self.find(subject, &schema) {
@@ -70,22 +67,17 @@ impl Registry {
     }
 
     /// Whether it has no schema.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.schemas.is_empty()
     }
 
     /// A framed key or value as JSON, if its schema is registered and it can be read with that.
-    #[must_use]
     pub fn decode(&self, bytes: &[u8]) -> Option<Value> {
         let (id, payload) = bytes.strip_prefix(&[MAGIC])?.split_first_chunk()?;
         self.schema(u32::from_be_bytes(*id))?.codec.decode(payload)
     }
 
     /// The serializer of a schema. `message` selects one of a Protobuf file instead of the first.
-    ///
-    /// # Errors
-    /// Why nothing can be written with it.
     pub fn serializer(&self, id: u32, message: Option<&str>) -> Result<Serializer, String> {
         let schema = Arc::clone(self.schema(id).ok_or("the schema is not registered")?);
         if message.is_some() && schema.format != Format::Protobuf {
@@ -186,9 +178,6 @@ pub struct Serializer {
 
 impl Serializer {
     /// Turns JSON text into a framed key or value.
-    ///
-    /// # Errors
-    /// Why it does not fit the schema.
     pub fn serialize(&self, json: &[u8]) -> Result<Vec<u8>, String> {
         let value = serde_json::from_slice(json).map_err(|error| format!("it is not JSON: {error}"))?;
         let mut bytes = [&[MAGIC][..], &self.id.to_be_bytes()].concat();
@@ -196,7 +185,6 @@ impl Serializer {
     }
 
     /// A framed value that reads the same, with about `size` bytes.
-    #[must_use]
     pub fn padded(&self, value: &[u8], size: usize) -> Vec<u8> {
         [value, &self.schema.codec.padding(size.saturating_sub(value.len()))].concat()
     }

@@ -33,7 +33,6 @@ pub struct Api {
 
 impl Api {
     /// Serves `registry`.
-    #[must_use]
     pub fn new(registry: Registry) -> Api {
         Api {
             registry,
@@ -48,9 +47,6 @@ impl Api {
     }
 
     /// Answers a request. `target` is its path and query.
-    ///
-    /// # Errors
-    /// What the registry answers instead.
     pub fn call(&mut self, method: &str, target: &str, body: &[u8]) -> Result<Value, Refusal> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let is_serialized = query.split('&').any(|pair| pair == "format=serialized");

@@ -8,7 +8,6 @@ use core::time::Duration;
 use std::sync::OnceLock;
 
 /// How many events go by between two looks at the gauge: a millisecond or so.
-#[doc(hidden)]
 pub const EVENTS: u64 = 1_024;
 
 /// The gauge of one trial.
@@ -22,7 +21,6 @@ pub struct Gauge {
 
 impl Gauge {
     /// The delivered events and the simulated time of some moments ago.
-    #[must_use]
     pub fn read(&self) -> (u64, Duration) {
         let nanos = self.nanos.load(Ordering::Relaxed);
         (self.events.load(Ordering::Relaxed), Duration::from_nanos(nanos))
@@ -36,7 +34,6 @@ impl Gauge {
     }
 
     /// Why the trial was cut off, if it was.
-    #[must_use]
     pub fn reason(&self) -> Option<&str> {
         self.cut_off.get().map(String::as_str)
     }

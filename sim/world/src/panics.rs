@@ -23,9 +23,6 @@ pub struct Panic {
 }
 
 /// Does `work`, whose panics are returned and not reported.
-///
-/// # Errors
-/// When it panics.
 pub fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
     install_hook();
     // One may be inside of another.

@@ -1,13 +1,12 @@
 //! Which program runs on this thread, and at which simulated time: used to attribute panics.
 
-use broker_core::sorted::SortedMap;
 use std::cell::{Cell, RefCell};
 
+use broker_core::sorted::SortedMap;
 use madsim::plugin;
 use madsim::task::NodeId as HostId;
 use madsim::time::TimeHandle;
-
-use crate::history::SimTime;
+use sim_events::history::SimTime;
 
 thread_local! {
     /// The time at which programs of this thread run, while they do.

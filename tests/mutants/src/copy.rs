@@ -89,8 +89,6 @@ fn cargo(root: &Path, copy: &Path, subcommand: &str) -> Command {
     cargo.args([subcommand, "--message-format", "short", "--target-dir", "build"]);
     // The copy is inside the repository, so cargo would add the flags of both.
     cargo.env("RUSTFLAGS", "--cfg madsim");
-    // The copy of the wrapper is not executable.
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", root.join(".cargo/rustc-wrapper"));
     cargo.current_dir(copy);
     cargo
 }

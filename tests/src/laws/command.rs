@@ -38,7 +38,6 @@ impl Trial {
     }
 
     /// Takes the records from another build, which must simulate the same trials.
-    #[must_use]
     pub fn with_records_from(mut self, program: impl Fn() -> Command + Sync + 'static) -> Trial {
         self.exporter = Some(Box::new(program));
         self

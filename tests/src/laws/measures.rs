@@ -23,7 +23,6 @@ pub(super) const COUNTS: [&str; 13] = [
 ];
 
 /// The names of the metrics that the laws measure in this scenario, and of the counts that they limit.
-#[must_use]
 pub fn metrics_of(scenario: &Scenario) -> BTreeSet<String> {
     let measures = all(scenario);
     let metrics = measures.iter().map(|measure| format!("{}()", metric(measure)));

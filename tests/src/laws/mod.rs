@@ -73,7 +73,6 @@ const LAWS: &[Law] = &[
 
 /// Checks the laws with these numbers, or all if there are none, on the scenarios of these seeds. With 0 `jobs`, it uses
 /// every core.
-#[must_use]
 pub fn check(trial: &Trial, seeds: Range<u64>, numbers: &[&str], jobs: usize) -> Tally {
     let is_chosen =
         |law: &&Law| numbers.is_empty() || numbers.iter().any(|one| law.name.split(' ').next() == Some(one));

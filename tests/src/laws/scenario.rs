@@ -14,13 +14,11 @@ pub struct Scenario {
 
 impl Scenario {
     /// The scenario that the laws use for this seed.
-    #[must_use]
     pub fn generate(seed: u64) -> Scenario {
         Scenario::parse(&crate::ordinary::scenario_with_incident(seed), seed)
     }
 
     /// Reads a generated file.
-    #[must_use]
     pub fn parse(text: &str, seed: u64) -> Scenario {
         let mut file: Value = toml::from_str(text).expect("the generator writes TOML");
         file.as_object_mut().expect("a file is a table").remove("seeds");
@@ -28,7 +26,6 @@ impl Scenario {
     }
 
     /// The keys that say what its faults do, such as `kill`.
-    #[must_use]
     pub fn fault_kinds(&self) -> BTreeSet<String> {
         let faults = self.list("faults").iter().filter_map(Value::as_object);
         let keys = faults.flat_map(|fault| fault.keys().cloned());

@@ -38,7 +38,6 @@ struct Break {
 
 impl Tally {
     /// Each law that broke, with its files and commands, and each whose premise never held.
-    #[must_use]
     pub fn failures(&self) -> Vec<String> {
         let idle = self.laws.iter().filter(|(_, checks)| checks.is_idle());
         let idle = idle.map(|(law, _)| format!("law {law}: its premise never held"));
@@ -46,7 +45,6 @@ impl Tally {
     }
 
     /// The unconfirmed breaks, and the estimates that were off. Neither is a failure by itself.
-    #[must_use]
     pub fn doubts(&self) -> Vec<String> {
         let unconfirmed = self.describe("unconfirmed", |checks| &checks.unconfirmed);
         unconfirmed
@@ -55,21 +53,18 @@ impl Tally {
     }
 
     /// The parts of laws that were tried, and whose premise never held.
-    #[must_use]
     pub fn idle_parts(&self) -> Vec<&str> {
         let parts = self.laws.values().flat_map(|checks| &checks.held);
         parts.filter(|(_, held)| **held == 0).map(|(part, _)| *part).collect()
     }
 
     /// How many scenarios have a break that other seeds did not repeat.
-    #[must_use]
     pub fn unconfirmed_scenarios(&self) -> usize {
         let breaks = self.laws.values().flat_map(|checks| &checks.unconfirmed);
         BTreeSet::from_iter(breaks.map(|entry| entry.files[0].seed)).len()
     }
 
     /// The share of the recoveries that agree with the oracle.
-    #[must_use]
     pub fn agreement(&self) -> f64 {
         1.0 - self.sum(|checks| checks.outliers.len()) as f64 / self.sum(|checks| checks.estimates) as f64
     }

@@ -2,8 +2,8 @@
 //! that it has and accepts, in its own names.
 
 use broker_core::config::{ConsumerConfig, Library, ProducerConfig};
-use sim::toml_file::kafka_keys::Kind;
-use sim::toml_file::libraries::{CLIENT_KEY, change, name_of, with_defaults};
+use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::libraries::{CLIENT_KEY, change, name_of, with_defaults};
 
 use super::table::{Table, table};
 use super::{Generator, pick};

@@ -23,19 +23,16 @@ use table::Table;
 const AUTOSCALED: f64 = 0.15;
 
 /// The text of the file with this number, which is also the seed of its one trial.
-#[must_use]
 pub fn scenario(number: u64) -> String {
     generate(number, None, AUTOSCALED)
 }
 
 /// The same with clients of all libraries, which have their defaults or a few settings in their own names.
-#[must_use]
 pub fn scenario_with_libraries(number: u64) -> String {
     generate(number, Some(Random::new(number, "client libraries")), 0.0)
 }
 
 /// A file in which every consumer group that can have an autoscaler has one. One in four mixes libraries.
-#[must_use]
 pub fn scenario_with_autoscalers(number: u64) -> String {
     let libraries = (number % 4 == 3).then(|| Random::new(number, "client libraries"));
     generate(number, libraries, 1.0)
@@ -43,7 +40,6 @@ pub fn scenario_with_autoscalers(number: u64) -> String {
 
 /// A file for the [laws](crate::laws): a calm period, one incident, and 65 s of load from its start. The incident is
 /// one fault or a mishap. One file in eight has a further fault, and one in eight mixes libraries.
-#[must_use]
 pub fn scenario_with_incident(number: u64) -> String {
     let mut generator = Generator::new(Random::new(number, "scenario with an incident"), None);
     generator.libraries = generator.chance(0.125).then(|| Random::new(number, "client libraries"));

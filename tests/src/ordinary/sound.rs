@@ -9,7 +9,6 @@ use super::Generator;
 use super::table::{Table, table};
 
 /// The text of the file with this number, from which its three seeds count.
-#[must_use]
 pub fn sound_scenario(number: u64) -> String {
     Generator::new(Random::new(number, "sound scenario"), None).sound(number)
 }

@@ -54,7 +54,7 @@ fn shipped_scenarios_need_no_files(place: &Place) {
 fn the_schema_of_scenario_files_is_printed(place: &Place) {
     let said = place.trial("schema").ended(0);
     let printed: serde_json::Value = serde_json::from_str(&said.out).expect("JSON");
-    assert_eq!(printed, sim::scenario::schema::schema());
+    assert_eq!(printed, sim_scenario::scenario::schema::schema());
     assert_eq!(said.err, "");
     place.trial("schema of").ended(64);
 }

@@ -8,7 +8,7 @@
 use std::fs;
 use std::path::Path;
 
-use sim::hunt::Corpus;
+use sim_hunt::Corpus;
 
 use crate::Test;
 use crate::place::Place;

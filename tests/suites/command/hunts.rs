@@ -5,10 +5,10 @@ use std::fs;
 use std::time::Duration;
 
 use serde_json::Value;
-use sim::hunt::{Corpus, Hunt, Options};
-use sim::scenario::parse::parse;
-use sim::scenario::write::to_toml;
 use sim::trial::{Wanted, run};
+use sim_hunt::{Corpus, Hunt, Options};
+use sim_scenario::scenario::parse::parse;
+use sim_scenario::scenario::write::to_toml;
 
 use crate::Test;
 use crate::place::{Place, Said, without_wall};

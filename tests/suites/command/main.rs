@@ -86,8 +86,8 @@ fn main() -> ExitCode {
         }
     }
     match std::env::var("TRIAL_STAND_IN").as_deref() {
-        Ok("real") => return sim::command::main(),
-        Ok(_) => return sim::command::main_with(stand_in::run),
+        Ok("real") => return sim_cli::main(sim::SHIPPED),
+        Ok(_) => return sim_cli::main_with(sim::SHIPPED, stand_in::run),
         Err(_) => {}
     }
     let rooms = [

@@ -267,7 +267,7 @@ fn undoing_an_edit_of_a_generated_scenario_gives_the_first(place: &Place) {
 /// Sets each control to each of its values, and back. An equal scenario has an equal result, so no trial runs.
 fn assert_edits_are_undone(server: &Server, choices: &[Value]) {
     let in_full = |answer: &Value| {
-        let parsed = sim::scenario::parse::parse("shop", "shop.toml", answer["text"].as_str().unwrap());
+        let parsed = sim_scenario::scenario::parse::parse("shop", "shop.toml", answer["text"].as_str().unwrap());
         parsed.unwrap().scenario.case(3).write().to_string()
     };
     let (mut edits, mut broken) = (0, Vec::new());

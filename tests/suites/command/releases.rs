@@ -735,7 +735,7 @@ fn assert_hunt_resumes(place: &Place, version: &str) {
         place,
         &[("derived/hunt.json".to_owned(), Some(release(version).hunt))].into(),
     );
-    let load = || sim::hunt::Corpus::load(&place.0.join("derived")).unwrap();
+    let load = || sim_hunt::Corpus::load(&place.0.join("derived")).unwrap();
     let before = load();
     let finding = before.scenarios["commits-early"].findings.values().next().unwrap();
     assert!(finding.scenario.contains("[[faults]]"), "{}", finding.scenario);

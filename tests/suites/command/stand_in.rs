@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use reports::latency::Latencies;
 use reports::record::{GroupTotals, LagSeries, Measured, RunRecord, SCHEMA_VERSION, Throughput, Totals};
-use sim::history::{At, SimTime};
-use sim::metrics::{Length, Series, Times};
-use sim::outcome::{IdleFault, Warning};
-use sim::reached::Reached;
-use sim::scenario::Scenario;
 use sim::trial::{Judgement, Outcome, Verdict, Wanted, Word};
-use sim::verdict::{Check, Finding, Findings, Ruling};
+use sim_events::checks::{Check, Finding, Findings, Ruling};
+use sim_events::history::{At, SimTime};
+use sim_runner::observers::metrics::{Length, Series, Times};
+use sim_runner::observers::reached::Reached;
+use sim_runner::trial::outcome::{IdleFault, Warning};
+use sim_scenario::scenario::Scenario;
 
 /// An outcome that follows from the scenario's `teaches` line.
 pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
@@ -62,7 +62,7 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
                 }
             }
             "defective" => {
-                let reason = format!("{}: R8", sim::check::MODEL_DEFECT);
+                let reason = format!("{}: R8", sim_check::MODEL_DEFECT);
                 verdict = Verdict::Inconclusive { reason };
             }
             "lasts" => {

@@ -6,7 +6,7 @@ use broker_core::protocol::BatchBuilder;
 use broker_core::random::Random;
 use broker_core::trace::ReplicaRole;
 use broker_core::types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence};
-use sim::world::Disk;
+use sim_world::world::Disk;
 use tests::replica::{Replica, Storage};
 
 /// What a power loss leaves is drawn so often for each operation.

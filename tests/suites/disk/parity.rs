@@ -12,7 +12,7 @@ use broker_core::types::{Compression, LeaderEpoch, Offset};
 use codecs::CODECS;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use sim::world::Disk;
+use sim_world::world::Disk;
 use tests::data_folder::DataFolder;
 use tests::replica::{PARTITION, Replica, Storage};
 

@@ -15,10 +15,11 @@ use broker_core::trace::Event;
 use broker_core::types::NodeId;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use sim::history::{At, Entry, Observer, SimTime};
-use sim::scenario::Scenario;
-use sim::world::external::{self, Arrival, Control, Emission, Gateway, Site, State};
-use sim::{nemesis, world};
+use sim_events::history::{At, Entry, Observer, SimTime};
+use sim_scenario::nemesis;
+use sim_scenario::scenario::Scenario;
+use sim_world::world;
+use sim_world::world::external::{self, Arrival, Control, Emission, Gateway, Site, State};
 
 /// Runs a cluster until `main` returns.
 pub fn run<T>(scenario: &Scenario, seed: u64, main: impl AsyncFnOnce(Host) -> Result<T, String>) -> Result<T, String> {

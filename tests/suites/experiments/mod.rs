@@ -13,8 +13,8 @@ use std::path::Path;
 
 use libtest_mimic::Trial;
 use serde::Deserialize;
-use sim::scenario::Scenario;
-use sim::scenario::parse::parse;
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
 
 use context::{Context, WALL_CLOCK};
 use gateway::Host;

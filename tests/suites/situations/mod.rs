@@ -9,12 +9,12 @@ use std::fs;
 use std::path::Path;
 
 use libtest_mimic::Trial;
-use sim::scenario::lint::warnings;
-use sim::scenario::parse::{Parsed, parse};
-use sim::toml_file::error::{Severity, render_problems};
-use sim::toml_file::sources::Sources;
 use sim::trial::{Outcome, Wanted, run};
-use sim::verdict::Ruling;
+use sim_events::checks::Ruling;
+use sim_scenario::scenario::lint::warnings;
+use sim_scenario::scenario::parse::{Parsed, parse};
+use sim_scenario::toml_file::error::{Severity, render_problems};
+use sim_scenario::toml_file::sources::Sources;
 
 pub fn trials() -> Vec<Trial> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites/situations/files");

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker_core::protocol::{Acks, ErrorCode, RecordBatch};
 use broker_core::trace::{Branch, Event, ReplicaRole, ResetCause, StartCause};
 use broker_core::types::{NodeId, TimestampType, TopicId, TopicPartition};
-use sim::history::{At, Effect, Entry, Environment, Observer, SendsOk, SentRecord, What};
-use sim::scenario::Scenario;
 use sim::trial::{Outcome, Word};
-use sim::world::{self, Setup};
+use sim_events::history::{At, Effect, Entry, Environment, Observer, SendsOk, SentRecord, What};
+use sim_scenario::scenario::Scenario;
+use sim_world::world::{self, Setup};
 
 /// Panics unless the trial contains its situation. One with findings needs no condition: its snapshot lists them.
 pub fn assert_occurred(name: &str, scenario: &Scenario, outcome: &Outcome) {

@@ -11,7 +11,8 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use sim::scenario::{Profile, files, write};
+use sim_runner::load::files;
+use sim_scenario::scenario::{Profile, write};
 use tests::json::assert_keeps_values;
 
 use super::data;

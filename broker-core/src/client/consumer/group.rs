@@ -38,9 +38,6 @@ impl Consumer {
     /// itself in each metadata answer, and leaves the cluster's own out; in the consumer protocol the coordinator does
     /// (KIP-848), and refuses what is no pattern (INVALID_REGULAR_EXPRESSION, as
     /// [`GroupFailed`](super::ConsumerNotice::GroupFailed)).
-    ///
-    /// # Errors
-    /// When a classic member's pattern is none.
     pub fn subscribe_pattern(&mut self, now: Now, pattern: &str) -> Result<(), InvalidPattern> {
         let is_looked_for_by_coordinator = self.config.group_protocol == GroupProtocol::Consumer;
         let compiled = match TopicPattern::new(pattern) {
@@ -61,7 +58,6 @@ impl Consumer {
     }
 
     /// An application that does not poll for longer than this is taken for dead (`max.poll.interval.ms`).
-    #[must_use]
     pub fn max_poll_interval(&self) -> Duration {
         millis(self.config.max_poll_interval_ms)
     }
@@ -78,7 +74,6 @@ impl Consumer {
     }
 
     /// Whether a rebalance waits for the next [`Consumer::polled`].
-    #[must_use]
     #[inline]
     pub fn needs_poll(&self) -> bool {
         self.needs_poll
@@ -86,14 +81,12 @@ impl Consumer {
 
     /// Whether only a listener makes rebalances wait for the application: in the consumer protocol without auto-commit,
     /// and in some libraries.
-    #[must_use]
     pub fn rebalances_in_background(&self) -> bool {
         self.config.group_protocol == GroupProtocol::Consumer && !self.config.enable_auto_commit
             || self.config.trial_client.has(Behaviour::BackgroundRebalances)
     }
 
     /// What the application must be notified of next, before it gets more records.
-    #[must_use]
     #[inline]
     pub fn rebalance(&self) -> Option<&Rebalance> {
         self.session.membership()?.rebalance(self.session.is_open())
@@ -108,14 +101,12 @@ impl Consumer {
     }
 
     /// Its member id and epoch, while it is a member.
-    #[must_use]
     pub fn group_metadata(&self) -> Option<(MemberId, GroupEpoch)> {
         self.session.membership()?.member()
     }
 
     /// What a transactional producer needs to commit this consumer's offsets; `None` without `group.id`. As Kafka's
     /// `groupMetadata`, it names the last membership also when that has ended.
-    #[must_use]
     pub fn transactional_group_metadata(&self) -> Option<ConsumerGroupMetadata> {
         let (member, generation) = self.session.membership().and_then(Membership::last_member).unzip();
         Some(ConsumerGroupMetadata {
@@ -157,7 +148,6 @@ impl Consumer {
     }
 
     /// Whether [`Consumer::close`] has finished: answered, or timed out.
-    #[must_use]
     pub fn is_closed(&self) -> bool {
         self.session.is_closed()
     }

@@ -96,7 +96,6 @@ pub struct Consumer {
 
 impl Consumer {
     /// A consumer that knows the cluster by `bootstrap`.
-    #[must_use]
     pub fn new(config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, rng: Random) -> Consumer {
         let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
         let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
@@ -155,14 +154,12 @@ impl Consumer {
     }
 
     /// Plants defects.
-    #[must_use]
     pub fn with_quirks(mut self, quirks: Quirks) -> Consumer {
         self.quirks = quirks;
         self
     }
 
     /// The same with the host's codecs: without them it cannot read compressed records.
-    #[must_use]
     pub fn with_codecs(mut self, codecs: Codecs) -> Consumer {
         self.codecs = codecs;
         self
@@ -200,21 +197,18 @@ impl Consumer {
     }
 
     /// The id of an assigned partition, once its topic is known.
-    #[must_use]
     pub fn partition_id(&self, topic: &TopicName, partition: PartitionIndex) -> Option<TopicPartition> {
         let is_it = |assigned: &&Assigned| assigned.topic == *topic && assigned.partition == partition;
         self.assigned.iter().find(is_it)?.id()
     }
 
     /// The name of a partition's topic, if the partition is assigned or its topic is in the metadata.
-    #[must_use]
     pub fn topic_name(&self, partition: TopicPartition) -> Option<TopicName> {
         let assigned = self.assigned.find(partition).map(|assigned| &assigned.topic);
         assigned.or_else(|| self.metadata.name(partition.topic)).cloned()
     }
 
     /// The partitions that it reads: assigned by hand, or owned as a member.
-    #[must_use]
     pub fn assignment(&self) -> Vec<TopicPartition> {
         self.assigned.owned().collect()
     }
@@ -255,7 +249,6 @@ impl Consumer {
     }
 
     /// The offset of the next record that the application gets.
-    #[must_use]
     pub fn position(&self, partition: TopicPartition) -> Option<Offset> {
         let assigned = self.assigned.find(partition)?;
         assigned.valid_position().map(|position| position.offset)
@@ -263,7 +256,6 @@ impl Consumer {
 
     /// The leader's high watermark less the position, as of the last fetch. For a `read_committed` consumer it is the last
     /// stable offset that counts.
-    #[must_use]
     pub fn lag(&self, partition: TopicPartition) -> Option<u64> {
         let position = self.position(partition)?;
         let assigned = self.assigned.find(partition)?;
@@ -290,7 +282,6 @@ impl Consumer {
     }
 
     /// Whether [`Consumer::take_records`] would give any.
-    #[must_use]
     #[inline]
     pub fn has_records(&self) -> bool {
         self.assigned.has_ready()
@@ -303,7 +294,6 @@ impl Consumer {
 
     /// Whether a fetch has brought nothing but markers and aborted records since [`Consumer::take_skipped`]. Kafka's `poll`
     /// returns at once then, without records, so that the application sees the new position (KAFKA-12980).
-    #[must_use]
     pub fn has_skipped(&self) -> bool {
         self.assigned.has_skipped
     }

@@ -67,7 +67,6 @@ pub struct ConsumerGroupMetadata {
 
 impl ConsumerGroupMetadata {
     /// Metadata that names no member, so that the group fences nobody.
-    #[must_use]
     pub fn of_group(group: GroupId) -> ConsumerGroupMetadata {
         ConsumerGroupMetadata {
             group,

@@ -110,7 +110,6 @@ pub struct SendOk {
 
 impl SendOk {
     /// The offset of the `nth` record of the batch, from 0.
-    #[must_use]
     pub fn offset(&self, nth: usize) -> Option<Offset> {
         Some(self.base_offset?.plus(nth as i64))
     }
@@ -183,7 +182,6 @@ pub struct Producer {
 
 impl Producer {
     /// A producer that knows the cluster by `bootstrap`.
-    #[must_use]
     pub fn new(config: ProducerConfig, bootstrap: Vec<(NodeId, Endpoint)>, rng: Random) -> Producer {
         let max_in_flight = config.max_in_flight_requests_per_connection.max(1) as usize;
         let idempotent = config.enable_idempotence
@@ -248,7 +246,6 @@ impl Producer {
     }
 
     /// Follows the Java client of this version.
-    #[must_use]
     pub fn with_version(mut self, version: KafkaVersion) -> Producer {
         self.version = version;
         self
@@ -260,14 +257,12 @@ impl Producer {
     }
 
     /// Plants defects.
-    #[must_use]
     pub fn with_quirks(mut self, quirks: Quirks) -> Producer {
         self.quirks = quirks;
         self
     }
 
     /// The same with the host's codecs: without them `compression.type` has no effect.
-    #[must_use]
     pub fn with_codecs(mut self, codecs: Codecs) -> Producer {
         let compressor = Compressor::new(self.config.compression_type, codecs);
         self.accumulator.set_compressor(compressor);
@@ -275,9 +270,6 @@ impl Producer {
     }
 
     /// Takes a record. Its end comes from [`Producer::next_completion`]. Drain [`Machine::poll`] afterwards.
-    ///
-    /// # Errors
-    /// When the record cannot be taken. Drain [`Machine::poll`] then, too: a full buffer sends what lingers in it.
     pub fn send(&mut self, now: Now, record: &ProducerRecord) -> Result<SendId, SendRefused> {
         let now = self.note(now);
         let out_of_order = match self
@@ -383,26 +375,22 @@ impl Producer {
     }
 
     /// The error that has ended the producer, if one has.
-    #[must_use]
     pub fn fatal_error(&self) -> Option<ErrorCode> {
         self.fatal
     }
 
     /// How many sends have not ended, including refused ones whose records are kept.
-    #[must_use]
     pub fn pending(&self) -> usize {
         self.pending
     }
 
     /// The bytes of `buffer.memory` in use: `batch.size` for each batch until it has ended, or more if its first record is
     /// larger (Kafka `BufferPool`), and the records that wait for metadata.
-    #[must_use]
     pub fn buffered_bytes(&self) -> u64 {
         self.buffered
     }
 
     /// How many records for this partition have not ended; 0 for a partition that the producer does not know.
-    #[must_use]
     pub fn queued(&self, partition: TopicPartition) -> u64 {
         self.accumulator.queued(partition)
     }

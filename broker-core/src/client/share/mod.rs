@@ -87,7 +87,6 @@ enum Asked {
 
 impl ShareConsumer {
     /// A consumer in `group` that knows the cluster by `bootstrap`.
-    #[must_use]
     pub fn new(group: GroupId, config: ConsumerConfig, bootstrap: Vec<(NodeId, Endpoint)>, mut rng: Random) -> Self {
         let retry_backoff = Backoff::of_millis(config.retry_backoff_ms, config.retry_backoff_max_ms);
         let reconnect = Backoff::of_millis(config.reconnect_backoff_ms, config.reconnect_backoff_max_ms);
@@ -128,7 +127,6 @@ impl ShareConsumer {
     }
 
     /// Adds the host's codecs, without which the consumer cannot read compressed records.
-    #[must_use]
     pub fn with_codecs(mut self, codecs: Codecs) -> ShareConsumer {
         self.codecs = codecs;
         self
@@ -144,9 +142,6 @@ impl ShareConsumer {
     }
 
     /// Sends the acknowledgements of the last poll, and returns the records that are at hand, or starts to fetch.
-    ///
-    /// # Errors
-    /// As Java's `poll` throws.
     pub fn begin_poll(&mut self, now: Now) -> Result<Vec<ShareRecord>, ShareError> {
         let now = self.note(now);
         self.accept_implicitly();
@@ -172,15 +167,11 @@ impl ShareConsumer {
     }
 
     /// Whether a poll that is waiting should call [`ShareConsumer::continue_poll`].
-    #[must_use]
     pub fn has_news(&self) -> bool {
         self.held.can_deliver() || self.poll_error.is_some() || self.membership.failure().is_some()
     }
 
     /// The records that have arrived for a poll that is waiting.
-    ///
-    /// # Errors
-    /// [`ShareError::Broker`] or [`ShareError::Group`].
     pub fn continue_poll(&mut self, now: Now) -> Result<Vec<ShareRecord>, ShareError> {
         let now = self.note(now);
         let result = self.deliver(now);
@@ -189,9 +180,6 @@ impl ShareConsumer {
     }
 
     /// Acknowledges a record of the last poll. The next poll or commit sends that; until then it can be changed.
-    ///
-    /// # Errors
-    /// [`ShareError::Implicit`] or [`ShareError::NotHeld`].
     pub fn acknowledge(
         &mut self,
         partition: TopicPartition,
@@ -216,7 +204,6 @@ impl ShareConsumer {
     }
 
     /// Success or the first error of the last [`ShareConsumer::commit_sync`]; `None` while it is under way.
-    #[must_use]
     pub fn commit_result(&self) -> Option<ErrorCode> {
         let is_under_way = self.sessions.values().any(|session| session.has(Sending::Sync));
         (!is_under_way).then(|| self.commit_error.unwrap_or(ErrorCode::None))
@@ -237,19 +224,16 @@ impl ShareConsumer {
     }
 
     /// Whether [`ShareConsumer::close`] has ended.
-    #[must_use]
     pub fn is_closed(&self) -> bool {
         self.life == Life::Closed
     }
 
     /// Whether it has partitions, and a leader has answered a fetch.
-    #[must_use]
     pub fn is_fetching(&self) -> bool {
         !self.membership.assignment.is_empty() && self.sessions.values().any(Session::is_open)
     }
 
     /// The name of a topic from which it has records.
-    #[must_use]
     pub fn topic_name(&self, topic: TopicId) -> Option<&TopicName> {
         self.names.get(&topic)
     }

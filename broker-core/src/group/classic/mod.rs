@@ -254,9 +254,6 @@ impl ClassicGroup {
 
     /// The members as a consumer group knows them, each with what it has. Who has joined and never synced has nothing,
     /// and what a member has yet to revoke in a cooperative rebalance counts as free (Kafka `ConsumerGroup.fromClassicGroup`).
-    ///
-    /// # Errors
-    /// When a subscription or an assignment cannot be read.
     pub(super) fn described_for_upgrade(&self, topics: &dyn Topics) -> Result<Vec<UpgradedMember>, Unreadable> {
         let describe = |(id, member): (&MemberId, &Member)| {
             let chosen = member

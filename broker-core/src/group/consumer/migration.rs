@@ -20,9 +20,6 @@ use crate::types::AssignorName;
 impl ConsumerGroup {
     /// The group of the consumer protocol that a classic one becomes, with the records that say so and the facts that hold
     /// from then on.
-    ///
-    /// # Errors
-    /// When a member's subscription or assignment cannot be read.
     pub(in crate::group) fn upgraded(
         id: &GroupId,
         classic: &ClassicGroup,

@@ -43,7 +43,6 @@ pub struct GroupCoordinator {
 
 impl GroupCoordinator {
     /// A broker that leads no partition of the offsets topic yet.
-    #[must_use]
     pub fn new(config: &BrokerConfig, quirks: Quirks) -> GroupCoordinator {
         GroupCoordinator {
             runtime: Runtime::new(config, quirks, Shared::default()),
@@ -57,13 +56,11 @@ impl GroupCoordinator {
     }
 
     /// The partition of the offsets topic that a group belongs to, if the topic is known.
-    #[must_use]
     pub fn partition_of(&self, group: &GroupId) -> Option<TopicPartition> {
         self.runtime.partition_of(&group.0)
     }
 
     /// The groups that are coordinated here.
-    #[must_use]
     pub fn list(&self) -> ListGroupsResponse {
         match self.runtime.shards().values().all(Shard::answers) {
             true => ListGroupsResponse {
@@ -260,9 +257,6 @@ impl GroupCoordinator {
     }
 
     /// Takes a fact about a partition of the offsets topic.
-    ///
-    /// # Errors
-    /// When the log holds a record that no coordinator wrote.
     pub fn on_replica(
         &mut self,
         ctx: &mut Context<'_>,
@@ -291,7 +285,6 @@ impl GroupCoordinator {
     }
 
     /// When something is due next.
-    #[must_use]
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
         self.runtime.deadline()
@@ -314,7 +307,6 @@ fn refuse_transactional(
 }
 
 /// The partition of the offsets topic that holds a group: `abs(hash) mod partitions`, with Java's hash of strings.
-#[must_use]
 pub fn partition_for(group: &GroupId, partitions: u32) -> PartitionIndex {
     coordinator::partition_for(&group.0, partitions)
 }

@@ -63,7 +63,6 @@ impl Log {
 
     /// How much of what the cleaner may go over has come since its last pass, if it is time for the next one. The active
     /// segment is left alone, and what is not durable, not below the last stable offset, or too young.
-    #[must_use]
     pub fn dirt(&self, high_watermark: Offset, now: Timestamp) -> Option<Ratio> {
         if !self.config.compacts || self.is_uncleanable || self.is_offline() {
             return None;
@@ -84,7 +83,6 @@ impl Log {
     }
 
     /// Whether there is more than the active segment.
-    #[must_use]
     pub fn has_closed_segments(&self) -> bool {
         self.segments.len() > 1
     }
@@ -238,7 +236,6 @@ pub enum Next {
 
 impl Pass {
     /// A pass over everything that may be cleaned now.
-    #[must_use]
     pub fn new(log: &Log, high_watermark: Offset, now: Timestamp) -> Pass {
         let count = log.cleanable(high_watermark, now);
         let mut producers = log.producers_behind(count);
@@ -315,9 +312,6 @@ impl Pass {
     }
 
     /// Takes the segment that was read.
-    ///
-    /// # Errors
-    /// When a batch is damaged: the segment stays as it is, and the pass ends.
     pub fn on_read(
         &mut self,
         now: Timestamp,

@@ -50,14 +50,12 @@ impl FetchMetadata {
     };
 
     /// Whether the request names all partitions that are read.
-    #[must_use]
     #[inline]
     pub fn is_full(self) -> bool {
         self.epoch <= 0
     }
 
     /// What comes after this request in the session `session_id`.
-    #[must_use]
     #[inline]
     pub fn next(self, session_id: i32) -> FetchMetadata {
         let epoch = match self.epoch {
@@ -68,7 +66,6 @@ impl FetchMetadata {
     }
 
     /// A request that ends this session, and begins another.
-    #[must_use]
     pub fn replace(self) -> FetchMetadata {
         FetchMetadata { epoch: 0, ..self }
     }
@@ -130,7 +127,6 @@ pub struct FetchResponse {
 
 impl FetchResponse {
     /// The answer to a request that names all partitions, without a session to continue.
-    #[must_use]
     #[inline]
     pub fn of_all(partitions: Vec<FetchPartitionResponse>) -> FetchResponse {
         FetchResponse {
@@ -214,7 +210,6 @@ pub struct FetchPartitionResponse {
 
 impl FetchPartitionResponse {
     /// An answer without records.
-    #[must_use]
     #[inline]
     pub fn error(partition: TopicPartition, error: ErrorCode) -> FetchPartitionResponse {
         FetchPartitionResponse {

@@ -144,7 +144,6 @@ pub struct NewTopic {
 
 impl NewTopic {
     /// A topic whose replicas the controller places.
-    #[must_use]
     pub fn new(name: TopicName, partitions: u32, replication_factor: u16, config: TopicConfig) -> NewTopic {
         NewTopic {
             name,

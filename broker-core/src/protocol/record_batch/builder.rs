@@ -15,8 +15,8 @@ const ROOM: usize = 1024;
 /// Builds one uncompressed batch, record by record, with offsets from 0.
 ///
 /// ```
-/// # use broker_core::protocol::BatchBuilder;
-/// # use broker_core::types::Timestamp;
+/// # use crate::protocol::BatchBuilder;
+/// # use crate::types::Timestamp;
 /// let mut builder = BatchBuilder::new();
 /// builder.push(Timestamp(1_700_000_000_000), Some(b"key"), Some(b"value"), &[]);
 /// let size = builder.size();
@@ -35,13 +35,11 @@ pub struct BatchBuilder {
 
 impl BatchBuilder {
     /// An empty batch. The producer fields are `NONE` until [`RecordBatch::with_producer`].
-    #[must_use]
     pub fn new() -> BatchBuilder {
         BatchBuilder::with_attributes(0)
     }
 
     /// An empty control batch, for the one record of a quorum's leader change (KIP-595) or a transaction's marker.
-    #[must_use]
     pub fn control() -> BatchBuilder {
         BatchBuilder::with_attributes(CONTROL)
     }
@@ -50,7 +48,6 @@ impl BatchBuilder {
     ///
     /// # Panics
     /// With any other bit.
-    #[must_use]
     pub fn with_attributes(attributes: i16) -> BatchBuilder {
         assert!(
             attributes & !(TRANSACTIONAL | CONTROL) == 0,
@@ -60,7 +57,6 @@ impl BatchBuilder {
     }
 
     /// An empty batch that need not grow before it has so many bytes.
-    #[must_use]
     pub fn with_capacity(bytes: usize) -> BatchBuilder {
         BatchBuilder::with_room(bytes.max(ROOM), 0)
     }
@@ -94,26 +90,22 @@ impl BatchBuilder {
     }
 
     /// How many records it has.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.count as usize
     }
 
     /// True without records.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// The size in bytes that the batch would have now.
-    #[must_use]
     #[inline]
     pub fn size(&self) -> u64 {
         self.bytes.len() as u64
     }
 
     /// The size in bytes that the batch would have with one more record of these parts (an upper bound).
-    #[must_use]
     #[inline]
     pub fn size_with(&self, key: Option<&[u8]>, value: Option<&[u8]>, headers: &[Header]) -> u64 {
         // Record length, attributes, and both deltas at their longest.
@@ -125,7 +117,6 @@ impl BatchBuilder {
     ///
     /// # Panics
     /// Without a record (a batch has at least one), or beyond 2 GiB.
-    #[must_use]
     pub fn build(self) -> RecordBatch {
         self.build_for(ProducerId::NONE, ProducerEpoch::NONE, Sequence::NONE)
     }

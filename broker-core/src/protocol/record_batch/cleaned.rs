@@ -15,16 +15,12 @@ const DELETE_HORIZON: i16 = 0x40;
 
 impl RecordBatch {
     /// From when on its tombstones may go, once the cleaner has said so (KIP-534).
-    #[must_use]
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         (self.attributes() & DELETE_HORIZON != 0).then(|| self.base_timestamp())
     }
 
     /// The same batch with those of its records that `keep` takes, and with a `delete_horizon` if one is given. Offsets,
     /// timestamps, epochs and sequence numbers stay. Its records must not be compressed.
-    ///
-    /// # Errors
-    /// When its records are malformed or compressed.
     pub fn retained(
         &self,
         delete_horizon: Option<Timestamp>,
@@ -57,7 +53,6 @@ impl RecordBatch {
     }
 
     /// A batch with the same header and other records, whose offsets must ascend within its range. It must not be compressed.
-    #[must_use]
     pub fn rewritten(&self, records: &[Record]) -> RecordBatch {
         let mut bytes = self.0[..HEADER_SIZE].to_vec();
         for record in records {
@@ -75,7 +70,6 @@ impl RecordBatch {
     }
 
     /// A batch without records that holds the place of removed ones, at most `i32::MAX` offsets of one leader epoch.
-    #[must_use]
     pub fn placeholder(offsets: Range<Offset>, epoch: LeaderEpoch, max_timestamp: Timestamp) -> RecordBatch {
         let mut bytes = alloc::vec![0; HEADER_SIZE];
         let last_delta = i32::try_from(offsets.end.0 - offsets.start.0 - 1).expect("the range fits into a batch");
@@ -90,13 +84,11 @@ impl RecordBatch {
     }
 
     /// Whether it only holds the place of removed records, and says nothing of a producer.
-    #[must_use]
     pub fn is_placeholder(&self) -> bool {
         self.count() == 0 && self.producer_id() == ProducerId::NONE && !self.is_control()
     }
 
     /// This placeholder and the next one as one, if they are of one leader epoch and fit into one.
-    #[must_use]
     pub fn joined(&self, next: &RecordBatch) -> Option<RecordBatch> {
         let fits = i32::try_from(next.next_offset().0 - self.base_offset().0).is_ok();
         let are_alike = self.is_placeholder() && next.is_placeholder() && self.leader_epoch() == next.leader_epoch();
@@ -111,7 +103,6 @@ impl RecordBatch {
     }
 
     /// What a log that ends at `from` has not yet of this batch: a part of a placeholder is one, too.
-    #[must_use]
     #[inline]
     pub fn beginning_at(&self, from: Offset) -> Option<RecordBatch> {
         let is_within = self.base_offset() < from && from < self.next_offset();

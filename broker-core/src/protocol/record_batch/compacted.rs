@@ -28,9 +28,6 @@ impl Compacted {
     }
 
     /// Takes in the records of the next batch. Records without a key say nothing.
-    ///
-    /// # Errors
-    /// When the records of the batch are malformed; those before the malformed one are taken in.
     pub fn take_in(&mut self, batch: &RecordBatch) -> Result<(), CorruptBatch> {
         if batch.is_control() {
             if let Some(marker) = batch.end_txn_marker() {
@@ -65,7 +62,6 @@ impl Compacted {
     }
 
     /// A digest of keys and values, the same on every machine.
-    #[must_use]
     pub fn digest(&self) -> u64 {
         match self.pending.is_empty() {
             true => digest_of(&self.latest),

@@ -34,7 +34,6 @@ impl fmt::Debug for Codecs {
 
 impl RecordBatch {
     /// The same batch with its records compressed. It stays as it is if they are already, or if there is no such codec.
-    #[must_use]
     pub fn compressed(self, codec: Compression, codecs: Codecs) -> RecordBatch {
         if codec == Compression::None || self.compression() != 0 {
             return self;
@@ -47,18 +46,12 @@ impl RecordBatch {
     }
 
     /// The same batch with records that can be read.
-    ///
-    /// # Errors
-    /// When they were not compressed by a codec of the host, or are damaged.
     #[inline]
     pub fn decompressed(&self, codecs: Codecs) -> Result<RecordBatch, CorruptBatch> {
         self.decompressed_within(codecs, MOST)
     }
 
     /// The same, for a sender that is not trusted.
-    ///
-    /// # Errors
-    /// Also if the records take more than `max_bytes` once they are decompressed.
     #[inline]
     pub fn decompressed_within(&self, codecs: Codecs, max_bytes: usize) -> Result<RecordBatch, CorruptBatch> {
         let unknown = CorruptBatch::Compressed(self.compression());

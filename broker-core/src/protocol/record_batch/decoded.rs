@@ -48,9 +48,6 @@ impl Span {
 
 impl RecordBatch {
     /// Its records from this offset on.
-    ///
-    /// # Errors
-    /// At the first malformed one, or when they are compressed.
     pub fn decoded(&self, from: Offset) -> Result<Decoded, CorruptBatch> {
         if self.compression() != 0 {
             // How many there are is not checked: no memory is reserved for what the header claims.
@@ -77,25 +74,21 @@ impl RecordBatch {
 
 impl Decoded {
     /// How many there are.
-    #[must_use]
     pub fn len(&self) -> usize {
         self.places.len()
     }
 
     /// Whether there are none.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.places.is_empty()
     }
 
     /// The offset after the last of them.
-    #[must_use]
     pub fn next_offset(&self) -> Option<Offset> {
         Some(self.places.last()?.offset.next())
     }
 
     /// Takes the first `count` of them out, or all.
-    #[must_use]
     pub fn split_to(&mut self, count: usize) -> Decoded {
         let rest = self.places.split_off(count.min(self.places.len()));
         Decoded {

@@ -22,7 +22,6 @@ pub struct EndTxnMarker {
 
 impl EndTxnMarker {
     /// The control batch that ends this producer's transaction.
-    #[must_use]
     pub fn batch(self, producer_id: ProducerId, producer_epoch: ProducerEpoch, timestamp: Timestamp) -> RecordBatch {
         let control_type = if self.committed { COMMIT } else { ABORT };
         let key = [[0, 0], control_type.to_be_bytes()].concat();
@@ -37,7 +36,6 @@ impl EndTxnMarker {
 
 impl RecordBatch {
     /// The marker in this batch. `None` for data, for other control batches, and for a control batch that the cleaner has emptied.
-    #[must_use]
     #[inline]
     pub fn end_txn_marker(&self) -> Option<EndTxnMarker> {
         if !self.is_control() {
@@ -56,7 +54,6 @@ impl RecordBatch {
     }
 
     /// The same records as part of their producer's transaction.
-    #[must_use]
     pub fn into_transactional(mut self) -> RecordBatch {
         let attributes = self.attributes() | TRANSACTIONAL;
         self.change(|bytes| bytes[super::ATTRIBUTES_AT..23].copy_from_slice(&attributes.to_be_bytes()));

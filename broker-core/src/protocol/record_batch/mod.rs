@@ -96,9 +96,6 @@ pub enum CorruptBatch {
 impl RecordBatch {
     /// The first batch of `bytes`, checked (length, magic, CRC, and that offsets and record count are possible),
     /// and without a copy. The records themselves are checked by [`RecordBatch::records`].
-    ///
-    /// # Errors
-    /// When the bytes do not begin with a whole, intact batch.
     pub fn parse(bytes: &Bytes) -> Result<RecordBatch, CorruptBatch> {
         let batch = RecordBatch::framed(bytes)?;
         let (expected, actual) = (batch.crc(), batch.actual_crc());
@@ -110,9 +107,6 @@ impl RecordBatch {
     }
 
     /// As [`RecordBatch::parse`], but whatever the checksum says.
-    ///
-    /// # Errors
-    /// When the bytes do not begin with something of a batch's length and shape.
     pub(crate) fn parse_unverified(bytes: &Bytes) -> Result<RecordBatch, CorruptBatch> {
         let batch = RecordBatch::framed(bytes)?;
         batch.check_counts()?;
@@ -120,7 +114,6 @@ impl RecordBatch {
     }
 
     /// Whether the CRC in the header is that of the content. Brokers serve batches from their disks without verifying it.
-    #[must_use]
     #[inline]
     pub fn is_intact(&self) -> bool {
         self.crc() == self.actual_crc()
@@ -176,8 +169,6 @@ impl RecordBatch {
     }
 
     /// A copy that keeps no larger buffer alive, such as the segment that it was read from.
-    #[doc(hidden)]
-    #[must_use]
     pub fn detached(&self) -> RecordBatch {
         RecordBatch(Bytes::copy_from_slice(&self.0))
     }
@@ -186,7 +177,6 @@ impl RecordBatch {
     ///
     /// # Panics
     /// When the offsets would be negative or too large.
-    #[must_use]
     pub fn stamped(&self, base_offset: Offset, leader_epoch: LeaderEpoch) -> RecordBatch {
         let mut bytes = self.0.to_vec();
         bytes[0..8].copy_from_slice(&base_offset.0.to_be_bytes());
@@ -202,7 +192,6 @@ impl RecordBatch {
 
     /// The same records under a header that says who set their time, and the largest timestamp. With the time of the append
     /// (`message.timestamp.type`) that one is every record's.
-    #[must_use]
     pub fn with_timestamps(mut self, set_by: TimestampType, largest: Timestamp) -> RecordBatch {
         let attributes = match set_by {
             TimestampType::CreateTime => self.attributes() & !LOG_APPEND_TIME,
@@ -216,7 +205,6 @@ impl RecordBatch {
     }
 
     /// The same records under a producer's id, epoch and first sequence number.
-    #[must_use]
     pub fn with_producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: Sequence) -> RecordBatch {
         self.set_producer(id, epoch, base_sequence);
         self
@@ -240,84 +228,72 @@ impl RecordBatch {
     }
 
     /// The bytes, as they go to the wire and to the segment file.
-    #[must_use]
     #[inline]
     pub fn bytes(&self) -> &Bytes {
         &self.0
     }
 
     /// How many bytes.
-    #[must_use]
     #[inline]
     pub fn size(&self) -> u64 {
         self.0.len() as u64
     }
 
     /// The offset of its first record.
-    #[must_use]
     #[inline]
     pub fn base_offset(&self) -> Offset {
         Offset(i64::from_be_bytes(self.field(0)))
     }
 
     /// The offset of its last record.
-    #[must_use]
     #[inline]
     pub fn last_offset(&self) -> Offset {
         self.base_offset().plus(i64::from(self.last_offset_delta()))
     }
 
     /// The offset of its last record less that of its first.
-    #[must_use]
     #[inline]
     pub fn last_offset_delta(&self) -> i32 {
         i32::from_be_bytes(self.field(23))
     }
 
     /// The offset after its last record.
-    #[must_use]
     #[inline]
     pub fn next_offset(&self) -> Offset {
         self.last_offset().next()
     }
 
     /// The epoch of the leader that appended it.
-    #[must_use]
     #[inline]
     pub fn leader_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(i32::from_be_bytes(self.field(12)))
     }
 
     /// The CRC-32C of everything behind the CRC field: names the content.
-    #[must_use]
     #[inline]
     pub fn crc(&self) -> u32 {
         u32::from_be_bytes(self.field(CRC_AT))
     }
 
     /// True for control batches (transaction markers, quorum leader changes).
-    #[must_use]
     #[inline]
     pub fn is_control(&self) -> bool {
         self.attributes() & CONTROL != 0
     }
 
     /// True for batches of a transaction.
-    #[must_use]
     #[inline]
     pub fn is_transactional(&self) -> bool {
         self.attributes() & TRANSACTIONAL != 0
     }
 
     /// The attribute bits.
-    #[must_use]
     #[inline]
     pub fn attributes(&self) -> i16 {
         i16::from_be_bytes(self.field(ATTRIBUTES_AT))
     }
 
     /// Who stamped its records.
-    #[must_use]
     #[inline]
     pub fn timestamp_type(&self) -> TimestampType {
         match self.attributes() & LOG_APPEND_TIME {
@@ -327,49 +303,42 @@ impl RecordBatch {
     }
 
     /// The codec of its records, 0 for none.
-    #[must_use]
     #[inline]
     pub fn compression(&self) -> i16 {
         self.attributes() & COMPRESSION
     }
 
     /// The timestamp from which those of its records are counted.
-    #[must_use]
     #[inline]
     pub fn base_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.field(27)))
     }
 
     /// The largest timestamp of its records.
-    #[must_use]
     #[inline]
     pub fn max_timestamp(&self) -> Timestamp {
         Timestamp(i64::from_be_bytes(self.field(35)))
     }
 
     /// The idempotent producer, or `NONE`.
-    #[must_use]
     #[inline]
     pub fn producer_id(&self) -> ProducerId {
         ProducerId(i64::from_be_bytes(self.field(43)))
     }
 
     /// The producer's epoch, or `NONE`.
-    #[must_use]
     #[inline]
     pub fn producer_epoch(&self) -> ProducerEpoch {
         ProducerEpoch(i16::from_be_bytes(self.field(51)))
     }
 
     /// The sequence number of its first record, or `NONE`.
-    #[must_use]
     #[inline]
     pub fn base_sequence(&self) -> Sequence {
         Sequence(i32::from_be_bytes(self.field(53)))
     }
 
     /// The sequence number of its last record, or `NONE`.
-    #[must_use]
     pub fn last_sequence(&self) -> Sequence {
         match self.base_sequence() {
             Sequence::NONE => Sequence::NONE,
@@ -378,7 +347,6 @@ impl RecordBatch {
     }
 
     /// How many records it has.
-    #[must_use]
     #[inline]
     pub fn count(&self) -> i32 {
         i32::from_be_bytes(self.field(57))

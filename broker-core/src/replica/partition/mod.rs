@@ -305,9 +305,6 @@ impl Partition {
     }
 
     /// Appends a producer's or a coordinator's batch.
-    ///
-    /// # Errors
-    /// As [`Log::append_from`], and NOT_LEADER_OR_FOLLOWER.
     pub fn append(
         &mut self,
         ctx: &mut Context<'_>,
@@ -625,9 +622,6 @@ impl Partition {
     }
 
     /// Deletes the records below `to`, or all that are committed. Returns that offset: the log begins there or later.
-    ///
-    /// # Errors
-    /// OFFSET_OUT_OF_RANGE above the high watermark, POLICY_VIOLATION for a topic that is not deleted from.
     pub fn delete_records(&mut self, ctx: &mut Context<'_>, to: Option<Offset>) -> Result<Offset, ErrorCode> {
         let to = to.unwrap_or(self.high_watermark);
         if !self.config.cleanup_policy.deletes() {

@@ -57,7 +57,6 @@ pub(super) struct Policy {
 
 /// Changes that the share coordinator must store.
 #[derive(Debug)]
-#[must_use]
 pub(super) struct Write {
     changes: Vec<RecordsChanged>,
     /// Whether the changes wait for the write, and are undone if it fails.

@@ -148,7 +148,6 @@ apis! {
 }
 
 /// The versions of an API that a cluster of this release serves, if any.
-#[must_use]
 pub fn served_versions(release: KafkaVersion, key: i16) -> Option<RangeInclusive<i16>> {
     let &(_, mut min, mut max) = APIS
         .iter()

@@ -1,5 +1,4 @@
 //! The messages of share groups. Unlike the types of `kafka-protocol`, they share the parts that they have in common.
-#![allow(missing_docs, reason = "the fields are those of Kafka's schemas")]
 
 mod encoding;
 mod share_clients;

@@ -8,10 +8,10 @@ use core::time::Duration;
 use broker_core::packed_vec::PackedVec;
 use broker_core::row;
 use broker_core::types::NodeId;
-use sim_history::steps::{MILLISECOND, SECOND};
+use sim_events::history::SimTime;
+use sim_events::steps::{MILLISECOND, SECOND};
 
 pub use crate::contract::Objective;
-use crate::history::SimTime;
 
 /// A record that waits no longer than this is on time, whatever is usual.
 pub const GRACE: Duration = Duration::from_secs(1);
@@ -42,7 +42,6 @@ pub enum Fate {
 
 /// The records that were due in one second. Times are in milliseconds, rounded up.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct Second {
     /// How many of them had an attempt. For a topic, that is the write.
     pub attempted: u64,
@@ -56,7 +55,6 @@ pub struct Second {
 
 /// Records that were never done, or not at their first attempt.
 #[derive(Clone, Copy, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Setback {
     pub due: SimTime,
     pub records: u64,
@@ -89,7 +87,6 @@ row!(
 
 /// How many records of an objective's period were done, and how many of them in time.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct Attainment {
     pub done: u64,
     pub on_time: u64,
@@ -97,7 +94,6 @@ pub struct Attainment {
 
 /// The records of one topic, by the time at which they were due.
 #[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct Delays {
     /// From the start of the trial to the last second with an attempt.
     pub seconds: PackedVec<Second>,
@@ -108,7 +104,6 @@ pub struct Delays {
 
 impl Fate {
     /// Its name in the export and in sentences.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Fate::Written => "written",
@@ -128,7 +123,6 @@ impl Fate {
     }
 
     /// Whether the record might still have been done in a longer trial.
-    #[must_use]
     pub fn is_open(self) -> bool {
         matches!(self, Fate::Remaining | Fate::Pending)
     }
@@ -136,7 +130,6 @@ impl Fate {
 
 impl Setback {
     /// Records that never had an attempt.
-    #[must_use]
     pub fn new(due: SimTime, records: u64, fate: Fate) -> Setback {
         Setback {
             due,
@@ -149,7 +142,6 @@ impl Setback {
 }
 
 impl Delays {
-    #[must_use]
     pub fn new(objectives: &[Objective]) -> Delays {
         let unmet = |objective: &Objective| (objective.clone(), Attainment::default());
         Delays {

@@ -6,9 +6,9 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::BatchCompleted;
 use broker_core::types::{NodeId, TopicPartition};
 use reports::account::Cause;
+use sim_events::history::{At, Uid};
 
 use crate::client_libraries::{Habit, gives_up_on_unknown_topic};
-use crate::history::{At, Uid};
 use crate::kafka::is_retriable;
 use crate::model::Model;
 

@@ -6,6 +6,8 @@ use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::PositionReset;
 use broker_core::types::{GroupId, NodeId, Offset, TopicId};
 use reports::account::{self, Account, Cause, Count};
+use sim_events::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, ServiceCalled, SimTime, Uid};
+use sim_scenario::scenario::CommitMode;
 
 use super::Marks;
 use super::delays::Fate;
@@ -16,7 +18,6 @@ use super::undone::is_due_again;
 use super::work::{Ended, Inputs, Work};
 use crate::client_libraries::reset_policy;
 use crate::contract::Contract;
-use crate::history::{At, PolledRecord, ProcessEnded, ProcessOutcome, ServiceCalled, SimTime, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::placement::PlacedBatch;
@@ -24,7 +25,6 @@ use crate::model::sends::Send;
 use crate::model::uid_set::UidSet;
 use crate::model::{Model, Nodes, Partition, grown};
 use crate::rules::Rules;
-use crate::scenario::CommitMode;
 
 #[derive(Default)]
 pub(crate) struct Readers {

@@ -4,12 +4,10 @@
 //! Nearly everything is read from the model when the trial ends. Only what the model overwrites or forgets is noted on
 //! the way, in a few bits for each record.
 
-#[doc(hidden)]
 pub mod delays;
 mod failures;
 mod groups;
 mod losses;
-#[doc(hidden)]
 pub mod records;
 mod send_order;
 mod skips;
@@ -22,9 +20,9 @@ use std::collections::BTreeMap;
 
 use broker_core::types::{Offset, TopicPartition};
 use reports::account::{Account, Count, Mark};
+use sim_events::history::{At, SimTime};
 
 use crate::contract::Contract;
-use crate::history::{At, SimTime};
 use crate::model::{Model, Nodes};
 use crate::rules::Rules;
 use delays::{Fate, Setback};
@@ -80,7 +78,6 @@ impl Counter {
 
 /// One of the records that an account counts as lost.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct LostRecord {
     /// Where it was sent.
     pub partition: TopicPartition,

@@ -4,17 +4,16 @@ use std::collections::BTreeMap;
 
 use broker_core::types::{NodeId, Offset, TopicName, TopicPartition};
 use reports::account::Cause;
-use sim_history::steps::Steps;
+use sim_events::history::{SimTime, Uid};
+use sim_events::steps::Steps;
 
 use super::delays::{Delays, Fate, Setback};
-use crate::history::{SimTime, Uid};
 use crate::model::Model;
 use crate::model::sends::Send;
 use crate::model::uid_set::UidSet;
 
 /// The records of a trial, as far as they were asked for.
 #[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct Records {
     /// By topic: the delays until its records were committed and acknowledged.
     pub topics: BTreeMap<String, Delays>,
@@ -30,7 +29,6 @@ pub struct Records {
 
 /// What a group, or plain consumers, did with their records.
 #[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct Reader {
     /// By topic. A retry counts for the topic of its original.
     pub delays: BTreeMap<String, Delays>,
@@ -39,7 +37,6 @@ pub struct Reader {
 
 /// A record as its producer saw it.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Sent {
     pub uid: Uid,
     /// The record that it is a copy or an output of.
@@ -73,7 +70,6 @@ pub enum SendOutcome {
 
 /// A record as one reader saw it.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Reading {
     /// When the first attempt ended.
     pub attempted: Option<SimTime>,

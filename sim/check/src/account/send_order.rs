@@ -9,13 +9,13 @@ use broker_core::config::{Library, Partitioner, ProducerConfig};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use reports::account::Cause;
+use sim_events::history::{At, Uid};
+use sim_scenario::scenario::KeyStrategy;
 
 use crate::contract::Contract;
-use crate::history::{At, Uid};
 use crate::model::places::Places;
 use crate::model::uid_set::RecordsByCause;
 use crate::model::{Model, grown};
-use crate::scenario::KeyStrategy;
 
 /// What separates a key from its salt.
 const SEPARATOR: u8 = b'#';

@@ -12,18 +12,18 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{GroupId, Offset, TopicPartition};
 use reports::account::Cause;
+use sim_events::history::{At, Uid};
+use sim_scenario::scenario::CommitMode;
 
 use super::losses::cause_of_loss;
 use super::records::Due;
 use super::topics::removed_before_loss;
-use crate::history::{At, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::sends::Send;
 use crate::model::share::Ending;
 use crate::model::uid_set::{RecordsByCause, UidSet};
 use crate::model::{Model, Nodes, Partition};
-use crate::scenario::CommitMode;
 
 /// What the model does not keep about the records that one reader has left out.
 #[derive(Default)]

@@ -7,7 +7,7 @@ use broker_core::protocol::Acks;
 use broker_core::sorted::SortedMap;
 use broker_core::types::ProducerId;
 use reports::account::{Account, Amount, Cause, Count, Topic};
-use sim_history::history::OfferedLoad;
+use sim_events::history::{Decision, OfferedLoad, Uid};
 
 use super::delays::Fate;
 use super::failures::Failures;
@@ -15,7 +15,6 @@ use super::losses::cause_of_loss;
 use super::records::{Records, SendOutcome, Sent};
 use super::writes::Writes;
 use super::{LostRecord, Marks};
-use crate::history::{Decision, Uid};
 use crate::model::placement::PlacedBatch;
 use crate::model::records::Committed;
 use crate::model::sends::{Ack, Outcome, Send};

@@ -1,12 +1,12 @@
 //! What workers with `commit = "transaction"` process counts only if a transaction commits it.
 
 use broker_core::types::{NodeId, Offset, TopicId};
+use sim_events::history::{SimTime, TransactionNumber, Uid};
+use sim_scenario::scenario::CommitMode;
 
-use crate::history::{SimTime, TransactionNumber, Uid};
 use crate::model::groups::Group;
 use crate::model::uid_set::UidSet;
 use crate::model::{Harm, Model, Partition};
-use crate::scenario::CommitMode;
 
 /// Each time that a group has processed an input, by what decides whether that counts.
 #[derive(Default)]

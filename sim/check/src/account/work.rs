@@ -6,6 +6,7 @@ use broker_core::config::IsolationLevel;
 use broker_core::sorted::SortedSet;
 use broker_core::types::Offset;
 use reports::account::{self, Amount, Cause, Count};
+use sim_events::history::{At, SimTime, Uid};
 
 use super::Marks;
 use super::delays::Fate;
@@ -14,7 +15,6 @@ use super::send_order::SendOrder;
 use super::skips::{Omissions, Skips};
 use super::topics::removed_before_loss;
 use super::undone::Attempts;
-use crate::history::{At, SimTime, Uid};
 use crate::model::sends::Send;
 use crate::model::uid_set::{RecordsByCause, UidSet};
 use crate::model::{Model, Nodes, Partition};

@@ -4,11 +4,11 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use reports::account::Cause;
-use sim_history::steps::Steps;
+use sim_events::history::{SimTime, TransactionNumber, Uid};
+use sim_events::steps::Steps;
 
 use super::delays::{Delays, Fate, GRACE, Setback};
 use super::records::{Records, SendOutcome};
-use crate::history::{SimTime, TransactionNumber, Uid};
 use crate::model::placement::PlacedBatch;
 use crate::model::sends::Send;
 use crate::model::{Model, grown};

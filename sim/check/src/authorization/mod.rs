@@ -8,12 +8,12 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{AccessDecided, Event};
 use broker_core::types::acl::{Acl, INTERNAL_USER, Operation, PatternType, Permission};
 use broker_core::types::{NodeId, Offset};
+use sim_events::history::{At, Link, Traffic};
+use sim_scenario::scenario::Authorization;
 
 use crate::Finish;
-use crate::history::{At, Link, Traffic};
 use crate::model::{Model, NO_END, Scene};
 use crate::rule::{Range, Rule, Tier, violation};
-use crate::scenario::Authorization;
 use crate::verdict::Check;
 use needs::{Need, need, on_cluster};
 

@@ -6,12 +6,13 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{AclChanged, Event};
 use broker_core::types::acl::{Operation, Permission, ResourceType};
 use broker_core::types::{GroupEpoch, NodeId, Offset};
+use sim_events::history::{At, ConsumerFailure, Decision, SimTime};
+use sim_events::words::error_name;
 
 use crate::Finish;
 use crate::authorization::covers;
 use crate::client_libraries::{Habit, consumer_setting, gives_up_on_unknown_topic, is_java, producer_setting};
 use crate::deadline::slack;
-use crate::history::{At, ConsumerFailure, Decision, SimTime};
 use crate::kafka::is_retriable;
 use crate::model::names::error_text;
 use crate::model::send_counts::Bad;
@@ -19,7 +20,6 @@ use crate::model::witness::{Evidence, Notes};
 use crate::model::{Model, Nodes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling, Unit, way_out_of, with_way_out};
-use crate::words::error_name;
 
 /// Every consumer can continue, or its application deals with the error.
 #[derive(Default)]

@@ -3,16 +3,16 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::PolledRecord;
+use sim_events::words;
 
 use crate::client_libraries::Habit;
-use crate::history::PolledRecord;
 use crate::model::names::record_name;
 use crate::model::reads::Poll;
 use crate::model::records::tally;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Count, Ruling, Unit, Weakness};
-use crate::words;
 
 /// uncommitted-read, poll-skip, nonmonotonic-poll and paused-poll.
 #[derive(Default)]

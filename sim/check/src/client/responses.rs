@@ -6,13 +6,13 @@ use broker_core::protocol::{Acks, ApiKey};
 use broker_core::sorted::IndexedMap;
 use broker_core::trace::{BatchCompleted, ProduceAnswered};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use reports::units::show_seconds;
+use sim_events::history::Neglect;
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::Neglect;
 use crate::model::witness::Notes;
 use crate::model::{Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::units::show_seconds;
 use crate::verdict::Check;
 
 /// unfounded-ack.

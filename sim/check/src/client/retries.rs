@@ -7,15 +7,15 @@ use broker_core::config::millis;
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Sequence, TopicPartition};
+use reports::units::show_seconds;
+use sim_events::history::{At, Link, SimTime};
 
 use crate::client_libraries::{Habit, longest_delivery, metadata_timeout, patience, producer_setting, stale_metadata};
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{At, Link, SimTime};
 use crate::kafka::is_retriable;
 use crate::model::names::error_text;
 use crate::model::{Evidence, Harm, Model, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::units::show_seconds;
 use crate::verdict::{Check, Ruling};
 
 /// A single retry without a back-off may have a cause, such as the same leader in a new epoch. This many in a row have none.

@@ -2,8 +2,8 @@
 //! rule.
 
 use broker_core::types::NodeId;
+use sim_events::history::{Effect, FIRST_CLIENT, SimTime};
 
-use crate::history::{Effect, FIRST_CLIENT, SimTime};
 use crate::model::disturbances::{Cause, Disturbances, slack};
 
 /// The nodes on which something depends. A fault that affects none of them is no excuse.

@@ -17,8 +17,8 @@ use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, TopicPartition};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::clocks::ClockError;
 pub(crate) use crate::model::disturbances::slack;
 use crate::model::{Model, Nodes, Partition, Scene};

@@ -2,9 +2,9 @@
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::NodeId;
+use sim_events::history::SimTime;
 
 use super::{Deadline, Who};
-use crate::history::SimTime;
 use crate::model::disturbances::Cause;
 use crate::model::{Model, Scene};
 

@@ -1,7 +1,7 @@
 use broker_core::sorted::SortedMap;
+use sim_events::history::{At, ClockChange, Effect, Environment};
 
 use super::*;
-use crate::history::{At, ClockChange, Effect, Environment};
 use crate::model::nodes::Nodes;
 use crate::verdict::Findings;
 

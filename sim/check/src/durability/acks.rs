@@ -2,10 +2,10 @@
 
 use broker_core::digest::digest_of;
 use broker_core::protocol::{Acks, ErrorCode};
+use sim_events::history::{At, PolledRecord, Uid};
 
 use super::{Site, loss};
 use crate::Finish;
-use crate::history::{At, PolledRecord, Uid};
 use crate::model::names::{error_text, record_name};
 use crate::model::reads::Poll;
 use crate::model::records::Committed;

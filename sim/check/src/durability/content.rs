@@ -1,10 +1,10 @@
 //! phantom and corruption: every committed or delivered record was sent, with that content and to that partition.
 
 use broker_core::types::Timestamp;
+use sim_events::history::{At, PolledRecord};
 
 use super::Site;
 use crate::Finish;
-use crate::history::{At, PolledRecord};
 use crate::model::names::record_name;
 use crate::model::placement::PlacedBatch;
 use crate::model::reads::Poll;

@@ -3,6 +3,7 @@
 use broker_core::config::Partitioner;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset};
+use sim_scenario::scenario::lint::{different_hashes, ignored_keys};
 use sim_scenario::toml_file::libraries::title;
 
 use super::{Site, partitioners};
@@ -11,7 +12,6 @@ use crate::model::placement::PlacedBatch;
 use crate::model::places::Places;
 use crate::model::{Model, Partition, Scene, grown};
 use crate::rule::{Rule, Tier};
-use crate::scenario::lint::{different_hashes, ignored_keys};
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]

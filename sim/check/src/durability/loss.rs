@@ -1,17 +1,16 @@
 //! lost-write: how an acknowledged record was lost.
 
 use broker_core::protocol::Acks;
+use sim_events::history::At;
+use sim_events::words;
 
 use super::{Site, with_reason};
-use crate::history::At;
-use crate::model::blame;
 use crate::model::ledger::Version;
 use crate::model::nodes::Nodes;
 use crate::model::sends::{Ack, Send};
 use crate::model::witness::{Line, Note, Noted, shown};
-use crate::model::{LeaderAppend, Model, Scene};
+use crate::model::{LeaderAppend, Model, Scene, blame};
 use crate::verdict::{Check, Clause, Count, Description, Ruling};
-use crate::words;
 
 /// The ruling on an acknowledged send that was never committed where its ack says.
 pub(super) fn ruling_of_uncommitted(model: &Model, send: Send, ack: Ack) -> Ruling {

@@ -18,8 +18,8 @@ pub(crate) mod order;
 mod partitioners;
 
 use broker_core::types::Offset;
+use sim_events::history::{At, Uid};
 
-use crate::history::{At, Uid};
 use crate::model::names::record_name;
 use crate::model::nodes::Nodes;
 use crate::model::witness::{Evidence, Line};

@@ -4,11 +4,11 @@ use broker_core::protocol::{Acks, ErrorCode, Response};
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::At;
 
 use super::Site;
 use crate::client_libraries::Habit;
 use crate::deadline::{Excuses, Who};
-use crate::history::At;
 use crate::log::producers::had_expired;
 use crate::model::ledger::Commit;
 use crate::model::placement::PlacedBatch;

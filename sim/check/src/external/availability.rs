@@ -5,12 +5,12 @@
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
-use sim_history::requests::{RequestOutcome, RequestResult};
+use reports::units::show_seconds;
+use sim_events::history::{At, Environment};
+use sim_events::requests::{RequestOutcome, RequestResult};
 
-use crate::history::{At, Environment};
 use crate::model::Evidence;
 use crate::model::witness::Subject;
-use crate::units::show_seconds;
 
 pub(super) const SHAPE: &str = "an API keeps failing although no fault is active";
 /// A circuit breaker commonly stays open for a minute.

@@ -5,9 +5,9 @@ use core::time::Duration;
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset};
+use sim_events::history::At;
 
 use crate::deadline::slack;
-use crate::history::At;
 use crate::liveness::settling::finds_position;
 use crate::model::external::{Claim, Pipelined};
 use crate::model::share::ShareGroup;

@@ -3,8 +3,8 @@
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
 use broker_core::sorted::{SortedMap, sort};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Environment, Uid};
 
-use crate::history::{At, Environment, Uid};
 use crate::model::external::wording::Wording;
 use crate::model::external::{Call, Operation, first_error};
 use crate::model::names::error_text;

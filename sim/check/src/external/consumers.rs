@@ -3,8 +3,8 @@
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicPartition};
+use sim_events::history::At;
 
-use crate::history::At;
 use crate::model::external::reads::Cursor;
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
+use sim_events::history::Uid;
 
 use super::backlog::uncommitted;
 use super::stalls::last_progress;
 use crate::deadline::slack;
-use crate::history::Uid;
 use crate::model::{Evidence, Model, Scene};
 
 /// How many failures in a row are a loop.

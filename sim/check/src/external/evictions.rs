@@ -11,11 +11,11 @@ use broker_core::protocol::Request;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{MemberRemoved, RemovalCause};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId};
+use reports::units::show_duration;
 
 use crate::deadline::slack;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Scene};
-use crate::units::show_duration;
 
 pub(super) const SHAPE: &str = "members are evicted because they poll too late";
 /// How many evictions of one instance are a finding.

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use sim_readers::log_line::error_line;
+use sim_events::history::{At, Entry, Environment, What};
 
 use super::backlog;
 use crate::Finish;
-use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Scene};
+use crate::readers::log_line::error_line;
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
 

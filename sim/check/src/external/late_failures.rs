@@ -5,16 +5,16 @@ use core::time::Duration;
 use broker_core::protocol::ApiKey;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
+use reports::units::show_seconds;
+use sim_events::history::At;
 
 use super::backlog::{self, Task};
 use super::quiet::Quiet;
 use super::stalls::{LONGEST_TIMEOUT, Stalls};
 use crate::deadline::slack;
-use crate::history::At;
 use crate::model::external::Operation;
 use crate::model::witness::Subject;
 use crate::model::{Evidence, Model, Notes, Scene};
-use crate::units::show_seconds;
 use crate::verdict::{Check, Clause};
 
 const CRASH: &str = "a program crashed long after the last fault";

@@ -3,8 +3,7 @@
 use broker_core::protocol::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, MemberId};
-
-use crate::history::{At, SimTime};
+use sim_events::history::{At, SimTime};
 
 #[derive(Default)]
 pub(super) struct Migration {

@@ -12,7 +12,6 @@ mod crashes;
 mod evictions;
 pub(crate) mod invariants;
 mod late_failures;
-#[doc(hidden)]
 mod migration;
 pub(crate) mod owners;
 pub(crate) mod producers;

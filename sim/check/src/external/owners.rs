@@ -12,10 +12,10 @@ use broker_core::protocol::consumer_protocol::{Assignment, Subscription};
 use broker_core::protocol::{ErrorCode, Request, Response, SyncGroupRequest};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, TopicName, TopicPartition};
+use sim_events::history::{At, SimTime};
 
 use super::migration::Migration;
 use crate::groups::after_state_loss;
-use crate::history::{At, SimTime};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Count, Ruling, Weakness};

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
+use sim_events::history::{At, SimTime, Uid};
 
 use crate::durability::order::forgotten_producer;
-use crate::history::{At, SimTime, Uid};
 use crate::kafka::is_retriable;
 use crate::model::placement::PlacedBatch;
 use crate::model::{Evidence, Harm, Model, Notes, Scene};

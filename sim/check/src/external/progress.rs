@@ -6,8 +6,8 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
-use sim_readers::log_line::{error_line, log_message};
-use sim_readers::race_reports::Report;
+use reports::units::show_seconds;
+use sim_events::history::{At, Entry, Environment, What};
 
 use super::availability::{self, Availability, Judgement};
 use super::backlog::{self, Task};
@@ -16,17 +16,16 @@ use super::crashes::{CRASHES, CrashLoops, SHAPE};
 use super::evictions::{self, Evictions};
 use super::late_failures::LateFailures;
 use super::quiet::Quiet;
-use super::races;
 use super::refetches::{self, Refetches};
 use super::stalls::{self, Stalls, last_progress};
-use super::stuck_commits;
+use super::{races, stuck_commits};
 use crate::Finish;
-use crate::history::{At, Entry, Environment, What};
 use crate::model::external::Claim;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Scene};
+use crate::readers::log_line::{error_line, log_message};
+use crate::readers::race_reports::Report;
 use crate::rule::{Rule, Tier};
-use crate::units::show_seconds;
 use crate::verdict::Check;
 
 /// command-failed, crash-loop, data-race, late-failure, slow-poll, stalled-consumer and stuck-commit, and L5 for HTTP

@@ -8,9 +8,9 @@ use core::time::Duration;
 use broker_core::protocol::{ApiKey, ErrorCode, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset};
+use sim_events::history::SimTime;
 
 use super::stalls::LONGEST_TIMEOUT;
-use crate::history::SimTime;
 use crate::model::external::routine::Routine;
 use crate::model::external::{Call, Ending, Operation, first_error};
 use crate::model::{Model, Scene};

@@ -2,11 +2,11 @@
 //!
 //! Neither changes a program's exit code before its end, and any exit is fine after SIGTERM.
 
-use sim_readers::race_reports::Report;
+use sim_events::history::At;
 
-use crate::history::At;
 use crate::model::witness::Subject;
 use crate::model::{Evidence, Model, Scene};
+use crate::readers::race_reports::Report;
 use crate::verdict::Check;
 
 const SHAPE: &str = "a race detector printed a report";

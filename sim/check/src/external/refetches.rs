@@ -5,8 +5,8 @@
 use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::At;
 
-use crate::history::At;
 use crate::model::witness::Subject;
 use crate::model::{Evidence, Model, Scene};
 

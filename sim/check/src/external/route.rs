@@ -2,8 +2,8 @@
 
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use sim_events::history::{At, Link, NOWHERE, Printed, Traffic};
 
-use crate::history::{At, Link, NOWHERE, Printed, Traffic};
 use crate::model::external::Ending;
 use crate::model::share::{ShareExchange, is_share_request};
 use crate::{Checks, Derived};
@@ -73,7 +73,7 @@ impl Checks {
     /// Takes what the programs have printed, for `data-race` and for witnesses. Call it before [`Checks::finish`].
     pub fn set_output(&mut self, output: Vec<Printed>) {
         if let Some(programs) = &mut self.rules.programs {
-            programs.races = sim_readers::race_reports::reports(&output);
+            programs.races = crate::readers::race_reports::reports(&output);
         }
         self.output = output;
     }

@@ -7,10 +7,10 @@ use broker_core::config::millis;
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Entry, Environment, SimTime, What};
 
 use super::backlog::{self, Task};
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{At, Entry, Environment, SimTime, What};
 use crate::model::{Model, Scene};
 
 pub(super) const STOPPED: &str = "a program stopped consuming";

@@ -3,8 +3,8 @@
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId};
+use sim_events::history::{At, Entry, Environment, What};
 
-use crate::history::{At, Entry, Environment, What};
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
@@ -49,7 +49,7 @@ impl Rule for RebalanceStorms {
                     let text = format!(
                         "member {} was removed because {}",
                         fact.member,
-                        crate::words::removal(fact.cause)
+                        sim_events::words::removal(fact.cause)
                     );
                     churn.removal = Some(Line { at: scene.at, text });
                 }

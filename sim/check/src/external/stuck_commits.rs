@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::SortedSet;
 use broker_core::types::{GroupId, Offset, TopicPartition};
+use sim_events::history::SimTime;
 
 use super::quiet::Quiet;
 use super::stalls::{Stalls, last_progress};
 use crate::deadline::slack;
-use crate::history::SimTime;
 use crate::model::external::{Claim, Delivery};
 use crate::model::witness::Subject;
 use crate::model::{Evidence, Model, Notes, Scene};

@@ -3,8 +3,8 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{GroupEpoch, TopicPartition};
+use sim_events::history::At;
 
-use crate::history::At;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::witness::Evidence;

@@ -6,9 +6,9 @@ use broker_core::protocol::{JoinGroupRequest, JoinGroupResponse, Request, Respon
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, GroupState};
 use broker_core::types::{GroupEpoch, MemberId, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
+use sim_events::history::{At, Effect};
 
 use crate::deadline::slack;
-use crate::history::{At, Effect};
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::wire::Exchange;

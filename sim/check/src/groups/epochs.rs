@@ -7,20 +7,19 @@ use broker_core::protocol::Request;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, GroupChanged, GroupState, RemovalCause};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, TopicPartition};
+use sim_events::history::{At, SimTime};
+use sim_events::words::group_state;
 
 use super::after_state_loss;
-use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{At, SimTime};
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::groups::members::Status;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::settings;
 use crate::verdict::{Check, Ruling};
-use crate::words::group_state;
+use crate::{Finish, settings};
 
 /// The transitions of a group's state and epoch.
 #[derive(Default)]

@@ -5,13 +5,15 @@ use core::time::Duration;
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId};
+use reports::units::show_duration;
+use sim_events::history::{At, Entry, Environment, SimTime, What};
+use sim_scenario::scenario::WorkerProgram;
 use sim_scenario::toml_file::kafka_keys::Kind;
 use sim_scenario::toml_file::libraries::name_of;
 
 use crate::Finish;
 use crate::client_libraries::poll_limit;
 use crate::deadline::slack;
-use crate::history::{At, Entry, Environment, SimTime, What};
 use crate::liveness::flow::{Flow, may_be_one_turn};
 use crate::liveness::wait::{Fate, On, Wait};
 use crate::model::groups::{Group, Groups};
@@ -19,8 +21,6 @@ use crate::model::nodes::Nodes;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
-use crate::scenario::WorkerProgram;
-use crate::units::show_duration;
 use crate::verdict::{Check, Clause, Finding, Unit, Worded, with_way_out};
 
 const IDLE: &str = "a group processes nothing";

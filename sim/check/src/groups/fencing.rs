@@ -4,6 +4,7 @@ use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::{CommitRefused, Event, GroupState, HeartbeatRefused, HeartbeatTaken, OffsetCommitted};
 use broker_core::types::{NodeId, TopicId};
+use sim_events::words;
 
 use super::after_state_loss;
 use crate::kafka::Change;
@@ -14,7 +15,6 @@ use crate::model::groups::sessions::GroupExchange;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Count, Ruling};
-use crate::words;
 
 #[derive(Default)]
 pub(crate) struct GroupFencing {

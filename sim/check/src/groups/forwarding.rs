@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use broker_core::sorted::sort_by_key;
 use broker_core::types::{NodeId, Offset};
+use sim_events::history::{Entry, Processing, What};
+use sim_scenario::scenario::WorkerProgram;
 
 use super::skipping::{copy_topics, early_commit_clause};
 use crate::Finish;
-use crate::history::{Entry, Processing, What};
 use crate::model::groups::Group;
 use crate::model::groups::copies::Copied;
 use crate::model::groups::work::Flags;
@@ -15,7 +16,6 @@ use crate::model::sends::Outcome;
 use crate::model::witness::{Evidence, Notes};
 use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::scenario::WorkerProgram;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]

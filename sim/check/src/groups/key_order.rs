@@ -3,10 +3,11 @@
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
 use reports::account::Cause;
+use sim_events::history::{At, ProcessEnded, ProcessOutcome, Uid};
+use sim_scenario::scenario::{CommitMode, WorkerProgram};
 
 use super::after_record_loss;
 use crate::client_libraries::Habit;
-use crate::history::{At, ProcessEnded, ProcessOutcome, Uid};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::places::Places;
@@ -14,7 +15,6 @@ use crate::model::uid_set::RecordsByCause;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
-use crate::scenario::{CommitMode, WorkerProgram};
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]

@@ -34,9 +34,9 @@ pub(crate) mod skipping;
 mod written;
 
 use broker_core::types::{Offset, TopicPartition};
+use sim_events::history::{At, SimTime, Uid};
 
 use crate::deadline::slack;
-use crate::history::{At, SimTime, Uid};
 use crate::model::groups::Group;
 use crate::model::{Harm, Model, Partition};
 use crate::verdict::Ruling;

@@ -7,10 +7,11 @@ use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, OffsetCommitted, OffsetsFetched};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use reports::units::{show_duration, show_seconds};
+use sim_events::history::{At, CommitEnded, SimTime};
 
 use super::{after_state_loss, fencing, show_offset};
 use crate::deadline::slack;
-use crate::history::{At, CommitEnded, SimTime};
 use crate::kafka::Change;
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
@@ -20,7 +21,6 @@ use crate::model::wire::Exchange;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
-use crate::units::{show_duration, show_seconds};
 use crate::verdict::Check;
 
 /// A coordinator returns the last committed offset, once it is replicated.

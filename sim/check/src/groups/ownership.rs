@@ -6,9 +6,9 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, OffsetCommitted, PartitionsAssigned, PartitionsLost, PartitionsRevoked};
 use broker_core::types::{GroupEpoch, NodeId, TopicPartition};
+use sim_events::history::{Entry, Environment, PolledRecord, SimTime, What};
 
 use super::{after_state_loss, fencing};
-use crate::history::{Entry, Environment, PolledRecord, SimTime, What};
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;

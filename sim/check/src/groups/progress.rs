@@ -1,9 +1,11 @@
 //! What groups must reach once the faults have ended: L7, L8, L9.
 
 use broker_core::types::{GroupId, TopicPartition};
+use sim_events::history::At;
+use sim_events::words;
+use sim_scenario::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 use crate::deadline::slack;
-use crate::history::At;
 use crate::liveness::scaling;
 use crate::liveness::settling::finds_position;
 use crate::liveness::wait::{On, Wait};
@@ -13,9 +15,7 @@ use crate::model::nodes::Nodes;
 use crate::model::reads::Stream;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition};
-use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::verdict::Check;
-use crate::words;
 
 impl Groups {
     /// The witness of a group that is not where it should be: what became of its commits and its members.

@@ -3,6 +3,8 @@
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{Event, GroupState, MemberRemoved, RemovalCause};
 use broker_core::types::GroupEpoch;
+use reports::units::show_seconds;
+use sim_events::words;
 
 use crate::client_libraries::rebalance_timeout;
 use crate::deadline::slack;
@@ -11,9 +13,7 @@ use crate::model::groups::coordinators::Term;
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::units::show_seconds;
 use crate::verdict::Check;
-use crate::words;
 
 const TIME_LEFT: &str = "a member was removed before its rebalance timeout";
 

@@ -5,11 +5,12 @@ use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::PositionReset;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, CommitEnded, Processing};
+use sim_scenario::scenario::CommitMode;
 
 use super::{after_record_loss, after_state_loss};
 use crate::client_libraries::Habit;
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{At, CommitEnded, Processing};
 use crate::model::groups::Group;
 use crate::model::groups::work::Mark;
 use crate::model::names::{error_text, record_name};
@@ -17,7 +18,6 @@ use crate::model::nodes::Nodes;
 use crate::model::witness::{Evidence, Line, Note, Noted, OfGroup};
 use crate::model::{Extent, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::scenario::CommitMode;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 #[derive(Default)]

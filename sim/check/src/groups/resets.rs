@@ -5,12 +5,12 @@ use broker_core::config::AutoOffsetReset;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, PositionReset, ResetCause};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::PolledRecord;
 
 use super::offsets::valid_offsets;
 use super::show_offset;
 use crate::client_libraries::reset_policy;
 use crate::deadline::slack;
-use crate::history::PolledRecord;
 use crate::model::groups::Group;
 use crate::model::groups::coordinators::Term;
 use crate::model::reads::{Poll, Stream};

@@ -8,14 +8,15 @@ use broker_core::protocol::Acks;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Decision, Uid};
+use sim_scenario::scenario::lint::safe_commit_hint;
+use sim_scenario::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use sim_scenario::toml_file::libraries::title;
 
 use super::after_record_loss;
 use crate::Finish;
 use crate::client_libraries::commits_on_delivery;
 use crate::durability::order::cause_of_duplicate;
-use crate::history::{At, Decision, Uid};
-use crate::model::blame;
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
 use crate::model::groups::coordinators::Term;
@@ -24,10 +25,8 @@ use crate::model::groups::offsets::OffsetCommit;
 use crate::model::groups::work::Flags;
 use crate::model::placement::PlacedBatch;
 use crate::model::witness::{Evidence, Line, Noted, OfGroup};
-use crate::model::{Harm, Model, Nodes, Partition, Scene};
+use crate::model::{Harm, Model, Nodes, Partition, Scene, blame};
 use crate::rule::{Rule, Tier};
-use crate::scenario::lint::safe_commit_hint;
-use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::verdict::{Check, Clause, Count, Ruling, Unit, with_way_out};
 
 /// The clause by which these workers may commit a record's offset before they are finished with it, in a commit that

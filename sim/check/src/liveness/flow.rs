@@ -1,9 +1,10 @@
 //! What comes in against what is worked off: overload.
 
-use crate::history::{At, SimTime};
+use reports::units::show_small;
+use sim_events::history::{At, SimTime};
+
 use crate::model::Partition;
 use crate::model::witness::{Line, shown};
-use crate::units::show_small;
 use crate::verdict::{Check, Clause, Finding};
 
 /// What came into topics.

@@ -1,13 +1,13 @@
 //! Workers that are still in a record which `slow_program` made endless. The heal does not shorten work that has begun.
 
 use broker_core::types::NodeId;
+use sim_scenario::scenario::WorkerGroup;
 use sim_scenario::toml_file::libraries::title;
 
 use super::settling::Settling;
 use super::wait::{On, Wait};
 use crate::client_libraries::{Habit, NEVER_MS};
 use crate::model::groups::Group;
-use crate::scenario::WorkerGroup;
 use crate::verdict::Check;
 
 impl Settling<'_> {

@@ -4,11 +4,13 @@
 use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
+use reports::units::show_seconds;
+use sim_events::history::At;
+use sim_events::words;
 
 use crate::Finish;
 use crate::client_libraries::Habit;
 use crate::deadline::slack;
-use crate::history::At;
 use crate::model::nodes::Nodes;
 use crate::model::quorum::QuorumOutage;
 use crate::model::reads::Stream;
@@ -16,9 +18,7 @@ use crate::model::transactions::ids::Id;
 use crate::model::witness::Evidence;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier};
-use crate::units::show_seconds;
 use crate::verdict::{Check, Clause, Ruling, Weakness};
-use crate::words;
 
 /// Why a partition is out of service.
 #[derive(Clone, Copy, PartialEq, Eq)]

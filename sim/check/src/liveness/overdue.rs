@@ -5,6 +5,7 @@ use core::time::Duration;
 use broker_core::config::millis;
 use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::types::{GroupId, NodeId};
+use sim_events::history::SimTime;
 
 use super::outages::held_up_by;
 use super::scaling;
@@ -14,7 +15,6 @@ use super::wait::{Fate, On, Wait};
 use crate::Finish;
 use crate::client_libraries::consumer_setting;
 use crate::deadline::slack;
-use crate::history::SimTime;
 use crate::model::reads::Stream;
 use crate::model::sends::Outcome;
 use crate::model::{Partition, Scene};

@@ -4,10 +4,10 @@
 //! for its `activationLagThreshold`.
 
 use broker_core::types::{GroupId, Offset};
+use sim_scenario::scenario::WorkerGroup;
 
 use crate::model::groups::Group;
 use crate::model::{Model, Partition};
-use crate::scenario::WorkerGroup;
 use crate::verdict::with_way_out;
 
 const WAY_OUT: &str = "set the autoscaler's `offsetResetPolicy` to `earliest` without \

@@ -3,14 +3,14 @@
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::types::NodeId;
+use sim_events::history::At;
+use sim_scenario::scenario::ConsumerGroup;
 
 use super::flow::{Flow, may_be_one_turn};
 use super::wait::{Fate, On, Wait};
-use crate::history::At;
 use crate::model::nodes::Nodes;
 use crate::model::reads::Stream;
 use crate::model::{Model, Partition};
-use crate::scenario::ConsumerGroup;
 use crate::verdict::Check;
 
 /// The cluster at one moment of the settle period.

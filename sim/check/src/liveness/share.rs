@@ -2,11 +2,11 @@
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::{GroupId, Offset, TopicPartition};
+use sim_events::history::At;
 
 use super::flow::Flow;
 use super::wait::{Fate, On, Wait};
 use crate::deadline::slack;
-use crate::history::At;
 use crate::model::clients::BUSY;
 use crate::model::share::offsets;
 use crate::model::witness::Line;

@@ -7,6 +7,9 @@ use broker_core::config::{GroupProtocol, Library, millis};
 use broker_core::protocol::Request;
 use broker_core::trace::RemovalCause;
 use broker_core::types::{GroupId, NodeId, TopicPartition};
+use reports::units::show_duration;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 use super::scaling;
 use super::settling::Settling;
@@ -15,11 +18,8 @@ use crate::client_libraries::{
     NEVER_MS, consumer_setting, patience, poll_limit, producer_setting, rebalance_timeout, rebalance_timeout_name,
 };
 use crate::deadline::slack;
-use crate::history::SimTime;
 use crate::model::groups::Group;
 use crate::model::{Harm, Partition};
-use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
-use crate::units::show_duration;
 use crate::verdict::Check;
 
 /// A timer that the faults or the load have started. No timer starts again by itself, so none excuses a wait for ever.

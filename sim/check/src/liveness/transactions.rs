@@ -1,12 +1,12 @@
 //! What the end of a trial waits for in transactions.
 
 use broker_core::trace::TransactionPhase;
+use sim_events::words;
 
 use super::wait::{On, Wait};
 use crate::model::transactions::ids::is_unfinished;
 use crate::model::{Model, Nodes, Partition};
 use crate::verdict::Check;
-use crate::words;
 
 /// Adds the transactions that a coordinator has yet to end. Real programs may leave theirs open.
 pub(super) fn waits(model: &Model, nodes: &Nodes, waits: &mut Vec<Wait>) {

@@ -1,13 +1,13 @@
 //! What clients and the trial wait for.
 
 use broker_core::types::{GroupId, NodeId, TopicPartition, TransactionalId};
+use sim_events::history::At;
+use sim_events::words;
 
-use crate::history::At;
 use crate::model::Model;
 use crate::model::nodes::Nodes;
 use crate::model::witness::Line;
 use crate::verdict::{Check, Finding};
-use crate::words;
 
 /// Something that is missing before the trial has settled.
 pub(crate) struct Wait {

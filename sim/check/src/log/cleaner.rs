@@ -8,10 +8,10 @@ use broker_core::protocol::RecordBatch;
 use broker_core::trace::SegmentCleaned;
 use broker_core::types::Offset;
 use codecs::CODECS;
+use sim_events::history::SimTime;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::deadline::{Deadline, Excuses, Who};
-use crate::history::SimTime;
 use crate::model::{PerReplica, ReplicaRef, Restart, Scene, Truncation, bytes, count_below};
 use crate::rule::{Rule, Tier, violation};
 use crate::settings;

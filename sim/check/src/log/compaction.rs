@@ -6,9 +6,9 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::SegmentCleaned;
 use broker_core::types::{Offset, ProducerId, Timestamp};
 use codecs::CODECS;
+use sim_events::history::fingerprint;
 
 use super::producers::is_expired;
-use crate::history::fingerprint;
 use crate::model::transactions::Status;
 use crate::model::{
     Append, Batch, CLOCKS, Harm, NO_END, Partition, PerReplica, ReplicaRef, Restart, Scene, Truncation, count_below,

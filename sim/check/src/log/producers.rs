@@ -3,9 +3,9 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogState, ProducerState};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence};
+use sim_events::history::{At, SimTime};
 
 use crate::deadline::slack;
-use crate::history::{At, SimTime};
 use crate::model::mirror::{Batch, Kind};
 use crate::model::{CLOCKS, Harm, Model, Nodes, Notes, Partition, ReplicaRef, RoleChange, Scene};
 use crate::rule::{Rule, Tier, violation};

@@ -3,15 +3,15 @@
 use broker_core::config::millis;
 use broker_core::trace::{Branch, Event, LogStartRaised, StartCause};
 use broker_core::types::Offset;
+use reports::units::show_seconds;
+use sim_events::history::SimTime;
+use sim_events::words;
 
 use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::SimTime;
 use crate::model::{Batch, Model, PerReplica, ReplicaRef, Scene, bytes, count_below};
 use crate::rule::{Calm, Rule, Tier, violation};
-use crate::units::show_seconds;
 use crate::verdict::Check;
-use crate::words;
 
 /// The cleaner may grow a record by this many bytes when it rebases its timestamp on the delete horizon (KIP-534).
 const GROWTH: u64 = 9;

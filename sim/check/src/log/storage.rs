@@ -5,8 +5,8 @@ use core::ops::Range;
 use broker_core::trace::LogRecovered;
 use broker_core::types::{Offset, TopicPartition};
 use reports::numbers::size;
+use sim_events::history::{Entry, Environment, What};
 
-use crate::history::{Entry, Environment, What};
 use crate::model::format::{self, Intact};
 use crate::model::{Evidence, Log, Model, Recovered, Scene};
 use crate::rule::{Rule, Tier, violation};

@@ -6,14 +6,14 @@ use broker_core::sorted::SortedMap;
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{NodeId, Offset};
 use reports::numbers::counted;
+use reports::units::show_duration;
+use sim_events::history::PolledRecord;
 
 use crate::contract::Contract;
-use crate::history::PolledRecord;
 use crate::model::reads::Poll;
 use crate::model::records::tally;
 use crate::model::{CLOCKS, Listed, Model, Nodes, Partition, Scene, grown};
 use crate::rule::{Rule, Tier};
-use crate::units::show_duration;
 use crate::verdict::{Check, Clause};
 
 /// deleted-unread: a consumer's position was deleted, or it starts at the earliest offset and that is no longer 0.

@@ -4,10 +4,10 @@ use broker_core::config::millis;
 use broker_core::protocol::Response;
 use broker_core::trace::{BrokerChanged, Event, TopicCreated};
 use broker_core::types::{NodeId, TopicId, TopicName, TopicPartition};
+use sim_events::history::{At, Entry, Environment, What};
 
 use super::change::{Change, Update};
 use super::{Listed, Model, Noted, Partition, Promise, Registration, Scene, Topic};
-use crate::history::{At, Entry, Environment, What};
 
 const METADATA: TopicPartition = TopicPartition::CLUSTER_METADATA;
 

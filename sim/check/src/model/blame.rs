@@ -5,8 +5,8 @@
 use broker_core::protocol::Acks;
 use broker_core::types::{LeaderEpoch, Offset};
 use reports::account::Cause;
+use sim_events::history::Uid;
 
-use crate::history::Uid;
 use crate::model::Partition;
 use crate::model::ledger::{Commit, cause_of_election};
 use crate::model::mirror::Batch;

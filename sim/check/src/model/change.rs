@@ -8,10 +8,10 @@ use broker_core::trace::{
     ProduceAnswered, QuorumRoleChanged, ReplicaRole, SegmentCleaned, Truncated, VoteStored,
 };
 use broker_core::types::{LeaderEpoch, Offset, PartitionEpoch, Timestamp};
+use sim_events::history::SimTime;
+use sim_events::words;
 
 use super::{ControllerState, Fetched, Partition, Proposal, Recovered, Registration, ReplicaSet, WatermarkHistory};
-use crate::history::SimTime;
-use crate::words;
 
 /// What a fact changed.
 pub(crate) enum Change<'a> {

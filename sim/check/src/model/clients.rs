@@ -5,8 +5,8 @@ use core::time::Duration;
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{NodeId, TopicPartition};
+use sim_events::history::{At, ConsumerFailure, PolledRecord, SimTime};
 
-use crate::history::{At, ConsumerFailure, PolledRecord, SimTime};
 use crate::verdict::Clause;
 
 /// A consumer that works for a smaller share of the time is not held up by its work.

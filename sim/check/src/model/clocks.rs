@@ -4,9 +4,8 @@ use core::time::Duration;
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
-use sim_history::clocks::FRACTION_BITS;
-
-use crate::history::{ClockChange, SimTime};
+use sim_events::clocks::FRACTION_BITS;
+use sim_events::history::{ClockChange, SimTime};
 
 /// The margins of the rules cover this much of a clock's own drift, in milliseconds.
 const COVERED_DRIFT: i64 = 50;

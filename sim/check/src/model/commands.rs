@@ -5,9 +5,9 @@
 use broker_core::machine::RequestId;
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::types::NodeId;
+use sim_events::history::Link;
 
 use super::Model;
-use crate::history::Link;
 
 impl Model {
     /// Whether a node is Trial's administrator, which carries out the scenario's faults.

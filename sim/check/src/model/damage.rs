@@ -7,10 +7,10 @@
 use core::ops::Range;
 
 use broker_core::types::{NodeId, Offset, ProducerId};
+use sim_events::history::SimTime;
 
 use super::Partition;
 use super::disturbances::slack;
-use crate::history::SimTime;
 use crate::verdict::Ruling;
 
 /// The end of offsets that have no upper bound yet.

@@ -4,8 +4,7 @@ use core::ops::RangeInclusive;
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
-
-use crate::history::{At, Effect, Environment, SimTime};
+use sim_events::history::{At, Effect, Environment, SimTime};
 
 /// The time that the checks allow on top of what Kafka's settings say.
 pub mod slack {

@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 
 use broker_core::protocol::Acks;
 use broker_core::types::Offset;
+use sim_events::history::Uid;
+use sim_scenario::scenario::{CommitMode, WorkerGroup};
 
 use super::records::Stage;
 use super::sends::{Outcome, Send};
 use super::{Batch, Model, Nodes, Partition};
-use crate::history::Uid;
-use crate::scenario::{CommitMode, WorkerGroup};
 
 #[derive(Default)]
 pub(crate) struct Forgetting {

@@ -7,9 +7,9 @@
 //! The replica is now in the ISR, and may lack what that leader committed from step 2 until it learns of step 3.
 
 use broker_core::types::LeaderEpoch;
+use sim_events::history::At;
 
 use super::replica_set::ReplicaSet;
-use crate::history::At;
 
 /// The expansions that the leaders of a partition dropped on INELIGIBLE_REPLICA.
 #[derive(Default)]

@@ -10,9 +10,9 @@ use broker_core::row;
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
 use codecs::CODECS;
 use reports::account::Cause;
-use sim_history::steps::Steps;
+use sim_events::history::{At, SimTime};
+use sim_events::steps::Steps;
 
-use crate::history::{At, SimTime};
 use crate::model::keys::Keys;
 use crate::model::mirror::{Batch, Kind, Mirror, count_below};
 use crate::model::records::{Committed, Identity, Records, Stage, Uids, decode};

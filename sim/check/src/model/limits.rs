@@ -5,11 +5,11 @@ use broker_core::machine::ConnectionId;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, FollowerFetched, ReplicaThrottled};
 use broker_core::types::{NodeId, TopicId, TopicPartition};
+use sim_events::history::SimTime;
 
 use super::disturbances::Disturbances;
 use super::limit_settings::{Listed, Quotas, configured_rate};
 use super::{Model, Scene};
-use crate::history::SimTime;
 
 #[derive(Default)]
 pub(crate) struct Limits {

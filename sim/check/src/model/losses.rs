@@ -4,10 +4,10 @@ use core::mem::take;
 use core::ops::Range;
 
 use broker_core::types::{LeaderEpoch, Offset};
+use sim_events::history::{At, SimTime};
 
 use super::groups::offsets::OffsetCommit;
 use super::{Batch, Harm, Model, count_below};
-use crate::history::{At, SimTime};
 use crate::verdict::Ruling;
 
 /// Consecutive batches of a log that were lost for one reason.

@@ -14,9 +14,7 @@ mod commands;
 mod configs;
 mod damage;
 pub(crate) mod disks;
-#[doc(hidden)]
 pub(crate) mod disturbances;
-#[doc(hidden)]
 pub(crate) mod external;
 mod forgetting;
 pub(crate) mod format;
@@ -50,7 +48,6 @@ pub(crate) mod sends;
 pub(crate) mod sent_keys;
 mod sequences;
 pub(crate) mod share;
-#[doc(hidden)]
 pub(crate) mod sightings;
 pub(crate) mod sizes;
 mod stale_epochs;
@@ -59,7 +56,6 @@ pub(crate) mod transactions;
 pub(crate) mod uid_set;
 pub(crate) mod versions;
 pub(crate) mod wire;
-#[doc(hidden)]
 pub(crate) mod witness;
 
 use core::time::Duration;
@@ -67,9 +63,9 @@ use core::time::Duration;
 use broker_core::config::BrokerConfig;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{BrokerEpoch, NodeId, TopicId, TopicPartition};
+use sim_events::history::{At, SimTime};
 
 use crate::contract::Contract;
-use crate::history::{At, SimTime};
 use activity::Activity;
 pub(crate) use change::*;
 use clients::Clients;

@@ -1,10 +1,10 @@
 //! How findings name records and errors.
 
 use broker_core::protocol::ErrorCode;
+use sim_events::history::Uid;
+use sim_events::words::error_name;
 
-use crate::history::Uid;
 use crate::verdict::cause_of;
-use crate::words::error_name;
 
 /// `uid 7`, or `a record without a uid`.
 pub(crate) fn record_name(uid: Option<Uid>) -> String {

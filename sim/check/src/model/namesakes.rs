@@ -3,11 +3,11 @@
 
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, SimTime};
 
 use super::disturbances::slack;
 use super::{Harm, Model, Nodes, Partition, Scene};
 use crate::client_libraries::Habit;
-use crate::history::{At, SimTime};
 use crate::verdict::Clause;
 
 impl Model {

@@ -5,10 +5,10 @@ use core::time::Duration;
 
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{NodeId, Timestamp};
+use sim_events::history::{At, Environment, SimTime};
 
 use super::clocks::Clocks;
 use super::disturbances::Disturbances;
-use crate::history::{At, Environment, SimTime};
 use crate::model::disks::Disks;
 
 /// What is gone from the disk of a node whose process ended.
@@ -90,7 +90,7 @@ impl Nodes {
     pub fn wall(&self, time: SimTime) -> Timestamp {
         let start = self
             .wall_clock
-            .map_or(crate::clocks::EPOCH, |millis| millis * 1_000_000);
+            .map_or(sim_events::clocks::EPOCH, |millis| millis * 1_000_000);
         Timestamp(((start + time.0) / 1_000_000) as i64)
     }
 

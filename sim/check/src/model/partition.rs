@@ -9,6 +9,7 @@ use broker_core::protocol::OffsetSpec;
 use broker_core::row;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{LeaderEpoch, NodeId, Offset, PartitionEpoch, TopicName, TopicPartition};
+use sim_events::history::{At, SimTime, Uid};
 use smallvec::SmallVec;
 
 use super::damage::Damage;
@@ -18,7 +19,6 @@ use super::records::Identity;
 use super::{
     Batch, Leading, Ledger, Model, Nodes, Notes, Promise, Replica, ReplicaRef, ReplicaSet, Scene, Topic, uids_of,
 };
-use crate::history::{At, SimTime, Uid};
 use crate::kafka;
 use crate::verdict::{Check, Clause};
 

@@ -8,10 +8,10 @@ use broker_core::config::millis;
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::trace::{Event, OffsetCommitted, PositionReset, ResetCause, TxnOffsetApplied};
 use broker_core::types::{GroupId, LeaderEpoch, Offset, TopicPartition};
-use sim_history::steps::Steps;
+use sim_events::history::SimTime;
+use sim_events::steps::Steps;
 
 use super::{Model, Partition, Scene};
-use crate::history::SimTime;
 use crate::kafka::Change;
 
 #[derive(Default)]

@@ -4,8 +4,8 @@ use core::ops::Deref;
 use core::time::Duration;
 
 use broker_core::config::{BrokerConfig, CleanupPolicy, Limit, NEVER, Ratio, TopicCompression, TopicConfig};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::kafka;
 
 /// A topic's settings, and what follows from them.

@@ -11,12 +11,12 @@ use broker_core::packed_vec::PackedVec;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, LogRecovered, QuorumRole, QuorumRoleChanged, ReplicaRole};
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
+use sim_events::history::SimTime;
 
 use super::change::{Append, Change, QuorumRoleChange, QuorumUpdate, Truncation, Watermark};
 use super::quorum_archive::Archive;
 use super::{Batch, Log, Mirror, Nodes, Noted, Notes, Scene, count_below, recovery};
 use crate::contract::Contract;
-use crate::history::SimTime;
 use crate::verdict::Check;
 
 /// Once this many committed batches are outside the archive, all but the newest quarter are archived.

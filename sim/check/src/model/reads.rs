@@ -7,8 +7,8 @@ use broker_core::protocol::OffsetSpec;
 use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::trace::{PositionReset, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Entry, PolledRecord};
 
-use crate::history::{At, Entry, PolledRecord};
 use crate::model::ledger::Ledger;
 use crate::model::records::Committed;
 use crate::model::transactions::Status;

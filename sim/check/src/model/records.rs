@@ -7,10 +7,10 @@ use broker_core::protocol::RecordBatch;
 use broker_core::row;
 use broker_core::types::{LeaderEpoch, Offset};
 use codecs::CODECS;
-use sim_history::sparse::SparseVec;
+use sim_events::history::{Uid, fingerprint};
+use sim_events::mark;
+use sim_events::sparse::SparseVec;
 
-use crate::history::{Uid, fingerprint};
-use crate::mark;
 use crate::model::mirror::Batch;
 use crate::model::transaction_index::Status;
 use crate::verdict::Count;

@@ -5,9 +5,9 @@ use core::time::Duration;
 
 use broker_core::packed_vec::PackedVec;
 use broker_core::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, ProducerId, Timestamp};
+use sim_events::history::{At, SimTime};
 
 use super::{Harm, Mirror, Named, Notes, Partition, ReplicaSet, Scene, count_below, grown};
-use crate::history::{At, SimTime};
 use crate::verdict::Check;
 
 #[derive(Default)]

@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use broker_core::types::NodeId;
+use sim_events::history::{At, SimTime};
 
 use super::sightings::{Sighting, Sightings};
 use super::witness::Draft;
 use super::{Evidence, Named, Nodes, Noted, Notes};
-use crate::history::{At, SimTime};
 use crate::policy::{Policy, RuleInfo};
 use crate::verdict::{Check, Count, Description, Findings, Ruling, Worded};
 

@@ -1,8 +1,7 @@
 //! How the sends of one client ended.
 
 use broker_core::protocol::ErrorCode;
-
-use crate::history::At;
+use sim_events::history::At;
 
 /// The sends of one client, without those that close a trial.
 #[derive(Clone, Copy, Default)]

@@ -11,20 +11,20 @@ use broker_core::row;
 use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicName};
 use reports::record::Totals;
-use sim_history::sparse::SparseVec;
+use sim_events::history::{
+    At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, SimTime, TransactionNumber, Uid,
+};
+use sim_events::sparse::SparseVec;
+use sim_events::words;
+use sim_scenario::scenario::ProducerGroup;
 
 use crate::client_libraries::Habit;
 use crate::contract::Contract;
-use crate::history::{
-    At, Entry, SendFailed, SendPromise, SendUnknown, SendsOk, SentRecord, SimTime, TransactionNumber, Uid,
-};
 use crate::model::names::error_text;
 use crate::model::nodes::{Named, Nodes};
 use crate::model::send_counts::SendCounts;
 use crate::model::sent_keys::SentKeys;
 use crate::model::witness::Line;
-use crate::scenario::ProducerGroup;
-use crate::words;
 
 /// Every send.
 #[derive(Default)]

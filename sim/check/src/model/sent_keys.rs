@@ -1,6 +1,6 @@
 //! The key of every send.
 
-use sim_history::sparse::SparseVec;
+use sim_events::sparse::SparseVec;
 
 /// Keys side by side, by the indexes of their sends; a send without one has no bytes. Equal keys are not shared: a
 /// table of them would have left the processor's cache between one send and the next.

@@ -5,12 +5,12 @@
 use broker_core::protocol::{ErrorCode, ProduceRequest, ProduceResponse};
 use broker_core::trace::BatchCompleted;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, Sequence};
+use sim_events::history::SimTime;
 
 use super::mirror::{Kind, Numbered};
 use super::sends::Send;
 use super::{Harm, Model, Nodes, Partition, Scene};
 use crate::client_libraries::Habit;
-use crate::history::SimTime;
 use crate::kafka::is_retriable;
 use crate::verdict::Clause;
 

@@ -4,8 +4,8 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
+use sim_events::history::{At, SimTime};
 
-use crate::history::{At, SimTime};
 use crate::verdict::{Check, Clause, Finding, Ruling};
 
 /// How many findings of one rule, node and pipeline are traced to their causes, unless the rule does that itself.

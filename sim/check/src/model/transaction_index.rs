@@ -3,8 +3,8 @@
 use broker_core::packed_vec::{Row, Values};
 use broker_core::sorted::{SortedMap, partition_point_near_end};
 use broker_core::types::{Offset, ProducerEpoch, ProducerId};
+use sim_events::history::Decision;
 
-use crate::history::Decision;
 use crate::model::mirror::{Batch, Numbered};
 
 /// What has become of the transaction of a record.

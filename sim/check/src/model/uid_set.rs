@@ -2,9 +2,9 @@
 
 use broker_core::sorted::SortedMap;
 use reports::account::Cause;
+use sim_events::history::Uid;
 
 use super::grown;
-use crate::history::Uid;
 
 #[derive(Default)]
 pub(crate) struct UidSet(Vec<u64>);

@@ -2,8 +2,7 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::Offset;
-
-use crate::history::SimTime;
+use sim_events::history::SimTime;
 
 /// For each key, its values with the offset and the time of their commit, oldest first.
 pub(crate) struct Versions<K, V>(SortedMap<K, Vec<(Offset, SimTime, V)>>);

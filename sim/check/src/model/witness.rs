@@ -11,11 +11,11 @@ use std::collections::VecDeque;
 use broker_core::sorted::{SortedSet, sort_by_key};
 use broker_core::trace::{ReplicaRole, TruncationCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Uid};
+use sim_events::words;
 
-use crate::history::{At, Uid};
 use crate::model::nodes::{DiskLoss, Nodes};
 use crate::verdict::{Check, Finding, Weakness};
-use crate::words;
 
 /// How many events a witness shows.
 pub(crate) const SHOWN: usize = 8;

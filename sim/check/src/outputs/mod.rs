@@ -8,16 +8,16 @@
 mod workers;
 
 use reports::numbers::counted;
+use sim_events::history::{At, Uid};
+use sim_scenario::scenario::Guarantee;
 
 use crate::Finish;
 use crate::durability::loss::ruling_of_lost;
-use crate::history::{At, Uid};
 use crate::model::sightings::Deviation;
 use crate::model::transactions::Status;
 use crate::model::witness::{Line, Subject};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
-use crate::scenario::Guarantee;
 use crate::verdict::{Check, Clause, Count, Ruling};
 
 /// missing-output, duplicate-output, exactly-once-count, exactly-once-order, and aborted-read for an input, all for

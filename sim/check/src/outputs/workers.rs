@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 
 use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::types::{GroupId, Offset, TopicPartition};
+use sim_events::history::{At, Transformed};
+use sim_scenario::scenario::{Guarantee, WorkerProgram};
 
 use super::{Duty, Fate, Matched, Service, judge};
-use crate::history::{At, Transformed};
 use crate::model::groups::Group;
 use crate::model::groups::work::Flags;
 use crate::model::names::record_name;
@@ -15,7 +16,6 @@ use crate::model::share::{Action, Ending, SharePartition};
 use crate::model::transactions::calls::Transaction;
 use crate::model::witness::Line;
 use crate::model::{Evidence, Model, Nodes, Notes, Scene};
-use crate::scenario::{Guarantee, WorkerProgram};
 use crate::verdict::{Check, Count, Ruling};
 
 /// A group's work on one input.

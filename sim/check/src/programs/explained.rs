@@ -1,8 +1,8 @@
 //! Findings about real programs, as a [`Judge`](super::Judge) explains them.
 
 use broker_core::types::NodeId;
+use sim_events::history::{At, SimTime};
 
-use crate::history::{At, SimTime};
 use crate::model::sightings::FailedStep;
 use crate::verdict::{Check, Finding};
 
@@ -76,7 +76,6 @@ pub enum StepKind {
 
 impl Step {
     /// A step without an arrow.
-    #[must_use]
     pub fn new(at: At, kind: StepKind, node: Option<NodeId>, text: String) -> Step {
         Step {
             at,
@@ -88,7 +87,6 @@ impl Step {
     }
 
     /// The same as a message to `receiver`.
-    #[must_use]
     pub fn to(mut self, receiver: NodeId, label: String) -> Step {
         self.arrow = Some((receiver, label));
         self

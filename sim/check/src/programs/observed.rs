@@ -6,12 +6,12 @@ use broker_core::config::IsolationLevel;
 use broker_core::protocol::RecordBatch;
 use broker_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
+use sim_events::history::{At, SimTime, Uid};
 use sim_schemas::Registry;
 
 use crate::contract::Contract;
 use crate::external::backlog::{has_time, is_any_working};
 use crate::external::stalls::last_progress;
-use crate::history::{At, SimTime, Uid};
 use crate::model::disturbances::Disturbance;
 use crate::model::external::wording::Wording;
 use crate::model::external::{Claims, DiskDamage, Handling, Pipelined, Reads, Reset, Traced};

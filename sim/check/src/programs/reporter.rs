@@ -1,10 +1,11 @@
 //! Where the findings about pipelines go.
 
-use crate::history::At;
+use sim_events::history::At;
+use sim_scenario::scenario::Guarantee;
+
 use crate::model::sightings::Deviation;
 use crate::model::{Evidence, Notes, Scene};
 use crate::outputs::{Matched, Service, judge};
-use crate::scenario::Guarantee;
 use crate::verdict::{Check, Count, Ruling};
 
 pub struct Reporter<'a>(pub(crate) Scene<'a>);

@@ -3,7 +3,7 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{MetadataApplied, QuorumRole, ReplicaRole};
 use broker_core::types::{LeaderEpoch, Offset};
-use sim_history::sparse::SparseVec;
+use sim_events::sparse::SparseVec;
 
 use crate::model::{
     Append, Model, Quorum, QuorumRoleChange, Scene, Truncation, Voter, Watermark, chain, count_below, span,

@@ -4,9 +4,9 @@ use core::time::Duration;
 
 use broker_core::trace::{Event, QuorumRole};
 use broker_core::types::NodeId;
+use sim_events::history::{Entry, Environment, SimTime, What};
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::{Entry, Environment, SimTime, What};
 use crate::kafka::Change;
 use crate::model::{Model, Quorum, Scene, Watermark};
 use crate::rule::{Rule, Tier, violation};

@@ -5,6 +5,7 @@ use core::ops::Range;
 
 use broker_core::trace::{ReplicaRole, Truncated, TruncationCause};
 use broker_core::types::{LeaderEpoch, Offset};
+use sim_events::words;
 
 use crate::Finish;
 use crate::model::{
@@ -12,7 +13,6 @@ use crate::model::{
 };
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Ruling, Weakness};
-use crate::words;
 
 /// R1, replica-divergence: what a replica has below its high watermark is what was committed.
 #[derive(Default)]

@@ -4,10 +4,10 @@ use broker_core::protocol::Response;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{BrokerChanged, Event, FetchRedirected};
 use broker_core::types::{NodeId, Offset, RackId, TopicPartition};
+use sim_events::history::{At, Link, SimTime};
 
 use crate::contract::Contract;
 use crate::deadline::slack;
-use crate::history::{At, Link, SimTime};
 use crate::model::wire::{Asked, Exchange};
 use crate::model::{FollowerFetch, Model, Registration, ReplicaRef, Scene};
 use crate::rule::{Calm, Rule, Tier, violation};

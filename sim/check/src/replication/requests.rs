@@ -3,11 +3,11 @@
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::trace::{ProduceAnswered, ReplicaRole};
 use broker_core::types::Offset;
+use sim_events::words;
 
 use crate::model::{FollowerFetch, ReplicaRef, Scene, Watermark};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
-use crate::words;
 
 /// R12: a leader rejects fetches from another leader epoch or an older broker epoch.
 #[derive(Default)]

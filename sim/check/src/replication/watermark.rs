@@ -4,9 +4,9 @@ use core::mem::take;
 
 use broker_core::trace::ReplicaRole;
 use broker_core::types::{LeaderEpoch, Offset};
+use sim_events::history::SimTime;
 
 use crate::deadline::slack;
-use crate::history::SimTime;
 use crate::model::{DiskLoss, Leading, PerReplica, ReplicaRef, Restart, RoleChange, Scene, Watermark, count_below};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Ruling, Weakness};

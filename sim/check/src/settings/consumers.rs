@@ -2,9 +2,9 @@
 
 use broker_core::protocol::Request;
 use broker_core::types::GroupEpoch;
+use sim_events::history::{Entry, What};
 
 use crate::client_libraries::rebalance_timeout;
-use crate::history::{Entry, What};
 use crate::model::wire::Connection;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};

@@ -13,8 +13,8 @@ use core::fmt::Display;
 use core::time::Duration;
 
 use broker_core::types::NodeId;
+use sim_events::history::{Link, SimTime};
 
-use crate::history::{Link, SimTime};
 use crate::model::Scene;
 use crate::model::nodes::Nodes;
 use crate::verdict::Check;

@@ -5,15 +5,15 @@ use broker_core::protocol::{ErrorCode, Request};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{BatchCompleted, BatchSent};
 use broker_core::types::{NodeId, ProducerId};
+use sim_events::history::{Entry, SendPromise, What};
+use sim_events::words;
 
 use crate::client_libraries::{Habit, metadata_timeout, most_retries, shortest_delivery};
-use crate::history::{Entry, SendPromise, What};
 use crate::kafka::is_retriable;
 use crate::model::wire::Connection;
 use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings::*;
-use crate::words;
 
 /// Produce requests match the producer's settings.
 #[derive(Default)]

@@ -8,14 +8,14 @@ use broker_core::config::{AcquireMode, ConsumerConfig, IsolationLevel};
 use broker_core::protocol::{AcknowledgeType, ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
+use sim_events::history::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep, SimTime};
+use sim_events::words::error_name;
 
-use crate::history::{Acknowledgements, DeliveredRecord, ShareEvent, ShareStep, SimTime};
 use crate::model::share::{Action, SessionRequest, ShareExchange, SharePartition, offsets};
 use crate::model::{Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings;
 use crate::verdict::{Check, Ruling};
-use crate::words::error_name;
 
 #[derive(Default)]
 pub(crate) struct ShareConsumers {

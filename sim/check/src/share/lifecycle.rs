@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use broker_core::protocol::{ErrorCode, Request, Response, ShareSessionEpoch};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{Link, ShareEvent, ShareStep};
+use sim_events::words::error_name;
 
-use crate::history::{Link, ShareEvent, ShareStep};
 use crate::model::share::{SessionRequest, ShareExchange};
 use crate::model::{Model, Scene, format};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
-use crate::words::error_name;
 
 #[derive(Default)]
 pub(crate) struct ShareLifecycles {

@@ -5,13 +5,13 @@ use core::mem::take;
 use broker_core::protocol::RecordState;
 use broker_core::trace::{Event, RecordCause, SharePartitionChange, ShareSessionClosed};
 use broker_core::types::{NodeId, Offset};
+use reports::units::show_seconds;
+use sim_events::history::At;
 
-use crate::history::At;
 use crate::model::share::{InFlight, SharePartition, offsets};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings;
-use crate::units::show_seconds;
 use crate::verdict::Check;
 
 #[derive(Default)]

@@ -4,16 +4,16 @@ use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, RemovalCause};
 use broker_core::types::{GroupId, MemberId, NodeId, TopicName, TopicPartition};
+use sim_events::history::SimTime;
+use sim_events::words::error_name;
 
 use super::{RETRIES, was_calm};
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::SimTime;
 use crate::model::share::{Member, ShareExchange, ShareGroup};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::settings;
 use crate::verdict::Check;
-use crate::words::error_name;
 
 #[derive(Default)]
 pub(crate) struct ShareMembers {

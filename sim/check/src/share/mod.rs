@@ -21,8 +21,9 @@ pub(crate) mod stored;
 
 use core::time::Duration;
 
+use sim_events::history::SimTime;
+
 use crate::deadline::{Deadline, Excuses, Who};
-use crate::history::SimTime;
 use crate::model::Scene;
 
 /// How long after a fault a leader may still be retrying a write: its four back-offs double from one second.

@@ -5,16 +5,16 @@ use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::{AcknowledgeType, ErrorCode, RecordState};
 use broker_core::trace::{RecordCause, SharePartitionChange};
 use broker_core::types::{GroupId, Offset, TopicPartition};
+use sim_events::history::SimTime;
+use sim_events::words::error_name;
 
 use super::{RETRIES, was_calm};
 use crate::Finish;
 use crate::deadline::Who;
-use crate::history::SimTime;
 use crate::model::share::{Action, DeadLetter, Ending, ShareGroup, SharePartition, offsets};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling, Unit};
-use crate::words::error_name;
 
 const NO_LETTER: (Check, &str) = (
     Check::MissingDeadLetter,

@@ -3,15 +3,15 @@
 use broker_core::sorted::SortedMap;
 use broker_core::types::{GroupId, Offset};
 use reports::account::Cause;
+use sim_events::history::{ProcessOutcome, Processing, ShareEvent, ShareStep};
+use sim_scenario::scenario::CommitMode;
 
 use crate::Finish;
-use crate::history::{ProcessOutcome, Processing, ShareEvent, ShareStep};
 use crate::model::places::Places;
 use crate::model::share::{Ending, SharePartition, offsets};
 use crate::model::uid_set::RecordsByCause;
 use crate::model::{Model, Scene, grown};
 use crate::rule::{Rule, Tier};
-use crate::scenario::CommitMode;
 use crate::verdict::{Check, Clause, Ruling};
 
 #[derive(Default)]

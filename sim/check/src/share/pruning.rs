@@ -4,9 +4,9 @@ use broker_core::config::millis;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ShareRecordKind, ShareStateWritten};
 use broker_core::types::{Offset, TopicPartition};
+use sim_events::history::SimTime;
 
 use crate::deadline::slack;
-use crate::history::SimTime;
 use crate::model::share::SharePartition;
 use crate::model::{Harm, Model, NO_END, Scene};
 use crate::rule::{Calm, Rule, Tier, violation};

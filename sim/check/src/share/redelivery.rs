@@ -3,8 +3,8 @@
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::{RecordCause, SharePartitionChange};
 use broker_core::types::{NodeId, Offset};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::share::{Action, ShareExchange, SharePartition, offsets};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};

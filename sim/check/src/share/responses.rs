@@ -7,6 +7,7 @@ use broker_core::protocol::{
 };
 use broker_core::trace::RecordCause;
 use broker_core::types::{MemberId, Offset};
+use sim_events::words::error_name;
 
 use super::records::acknowledgement;
 use crate::model::share::{Action, SessionRequest, ShareExchange, SharePartition, acknowledge_result, offsets};
@@ -14,7 +15,6 @@ use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::settings;
 use crate::verdict::{Check, Ruling};
-use crate::words::error_name;
 
 #[derive(Default)]
 pub(crate) struct ShareResponses;

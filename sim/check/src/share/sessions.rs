@@ -4,10 +4,10 @@ use broker_core::protocol::{ErrorCode, Request, Response, ShareFetchResponse};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId, NodeId, TopicPartition};
+use sim_events::history::{Link, SimTime};
 
 use super::{RETRIES, was_calm};
 use crate::deadline::{Who, slack};
-use crate::history::{Link, SimTime};
 use crate::model::share::{SessionRequest, ShareExchange};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};

@@ -3,9 +3,9 @@
 use broker_core::config::AutoOffsetReset;
 use broker_core::trace::{SharePartitionChange, ShareRecordKind, ShareStateWritten};
 use broker_core::types::Offset;
+use sim_events::history::SimTime;
 
 use super::records::is_awaited;
-use crate::history::SimTime;
 use crate::model::share::{Leader, SharePartition, is_finished, offsets};
 use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier};

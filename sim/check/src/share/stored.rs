@@ -4,8 +4,8 @@ use broker_core::protocol::{RecordState, Request, Response, ShareState};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{SharePartitionChange, ShareRecordKind, ShareStateWritten};
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::share::{Action, ShareExchange, SharePartition, states};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};

@@ -7,15 +7,15 @@ use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use reports::units::show_seconds;
+use sim_events::history::Link;
 
 use super::{Counted, ROUNDING, Usage, Windows, time_for};
 use crate::deadline::slack;
-use crate::history::Link;
 use crate::model::limit_settings::Quota;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Append, Model, ReplicaRef, Scene, sizes};
 use crate::rule::{Calm, Rule, Tier, violation};
-use crate::units::show_seconds;
 use crate::verdict::Check;
 
 /// A broker throttles a client only under a quota that it has applied.

@@ -10,8 +10,8 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use broker_core::types::NodeId;
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::Scene;
 
 /// Kafka's clock counts whole milliseconds, at both ends of a span.

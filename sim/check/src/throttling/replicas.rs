@@ -5,8 +5,8 @@ use broker_core::protocol::Response;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ReplicaThrottled};
 use broker_core::types::{NodeId, TopicPartition};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::wire::{Asked, Exchange};
 use crate::model::{Harm, Model, ReplicaRef, RoleChange, Scene, format};
 use crate::rule::{Rule, Tier, violation};

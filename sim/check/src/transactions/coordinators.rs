@@ -3,14 +3,14 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, TransactionEntry, TransactionPhase, TransactionsLoaded};
 use broker_core::types::{LeaderEpoch, NodeId, TopicPartition};
+use sim_events::history::{Entry, TransactionStep, What};
+use sim_events::words;
 
 use super::report_producer;
-use crate::history::{Entry, TransactionStep, What};
 use crate::model::transactions::ids::Write;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Ruling};
-use crate::words;
 
 /// X2: a coordinator leads its partition, has loaded it in that epoch, and has loaded all of it.
 #[derive(Default)]

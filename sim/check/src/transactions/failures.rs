@@ -3,17 +3,17 @@
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionalId};
+use sim_events::history::{At, Decision, Entry, TransactionStep, Transactional, What};
+use sim_events::words;
 
 use super::report_transaction;
 use crate::Finish;
 use crate::deadline::slack;
-use crate::history::{At, Decision, Entry, TransactionStep, Transactional, What};
 use crate::model::names::error_text;
 use crate::model::transactions::ids::{Id, is_fencing};
 use crate::model::{Evidence, Harm, Model, NO_END, Notes, Partition, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling, way_out_of, with_way_out};
-use crate::words;
 
 /// A producer has a fatal error only after its coordinator has fenced it.
 #[derive(Default)]

@@ -4,16 +4,16 @@ use broker_core::protocol::{EndTxnMarker, RecordBatch, Request};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, TransactionCause};
 use broker_core::types::{LeaderEpoch, Offset, ProducerId};
+use sim_events::history::{At, Decision};
+use sim_events::words;
 
 use super::report_producer;
-use crate::history::{At, Decision};
 use crate::model::mirror::{Kind, Numbered};
 use crate::model::transactions::Span;
 use crate::model::transactions::ids::{Id, Write};
 use crate::model::{Batch, CLOCKS, Evidence, Harm, Model, Partition, ReplicaRef, Scene, count_below};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling};
-use crate::words;
 
 /// X3: a marker follows a replicated decision. Only a new coordinator trusts what it has loaded, replicated or not.
 #[derive(Default)]

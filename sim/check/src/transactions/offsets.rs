@@ -3,10 +3,11 @@
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, OffsetCommitted};
 use broker_core::types::{GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Decision};
+use sim_events::words;
 
 use super::report_producer;
 use crate::Finish;
-use crate::history::{At, Decision};
 use crate::model::groups::Group;
 use crate::model::groups::commit::Commit;
 use crate::model::mirror::Kind;
@@ -14,7 +15,6 @@ use crate::model::transactions::OffsetWrite;
 use crate::model::{Batch, Evidence, Harm, Model, Partition, Scene, count_below};
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Ruling};
-use crate::words;
 
 /// unstable-offset: a fetch of stable offsets gets none for a partition that has a pending one (KIP-447).
 #[derive(Default)]

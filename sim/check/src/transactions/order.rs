@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use broker_core::protocol::{IsolationLevel, Request};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition, TransactionalId};
+use sim_events::history::TransactionNumber;
 
 use super::report_transaction;
-use crate::history::TransactionNumber;
 use crate::model::placement::PlacedBatch;
 use crate::model::transactions::Status;
 use crate::model::transactions::calls::Transaction;

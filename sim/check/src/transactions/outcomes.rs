@@ -1,8 +1,10 @@
 //! A transaction takes effect as a whole, as its application was told, and only before its producer is fenced: torn-txn,
 //! outcome-lie and zombie-effect.
 
+use sim_events::history::Decision;
+use sim_events::words;
+
 use super::report_transaction;
-use crate::history::Decision;
 use crate::model::sends::Outcome;
 use crate::model::transactions::Status;
 use crate::model::transactions::calls::{Content, Part, Transaction};
@@ -10,7 +12,6 @@ use crate::model::witness::Line;
 use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
-use crate::words;
 
 #[derive(Default)]
 pub(crate) struct TransactionOutcomes;

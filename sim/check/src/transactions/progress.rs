@@ -3,17 +3,17 @@
 use broker_core::config::millis;
 use broker_core::trace::TransactionPhase;
 use broker_core::types::{NodeId, TransactionalId};
+use reports::units::show_seconds;
+use sim_events::history::{At, SimTime};
+use sim_events::words;
 
 use super::report_producer;
-use crate::Finish;
 use crate::deadline::{Deadline, Excuses, Obligations, Who, slack};
-use crate::history::{At, SimTime};
 use crate::model::transactions::ids::{Id, is_unfinished};
 use crate::model::{Evidence, Harm, Model, Scene};
 use crate::rule::{Rule, Tier};
-use crate::units::show_seconds;
 use crate::verdict::{Check, Clause};
-use crate::{kafka, words};
+use crate::{Finish, kafka};
 
 /// A coordinator aborts a transaction after its timeout, and completes one that is decided.
 #[derive(Default)]

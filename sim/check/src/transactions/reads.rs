@@ -3,9 +3,9 @@
 
 use broker_core::protocol::IsolationLevel;
 use broker_core::types::NodeId;
+use sim_events::history::{At, Decision, PolledRecord};
 
 use crate::client_libraries::Habit;
-use crate::history::{At, Decision, PolledRecord};
 use crate::model::names::record_name;
 use crate::model::reads::Poll;
 use crate::model::transactions::Status;

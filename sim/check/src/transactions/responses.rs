@@ -7,14 +7,14 @@ use broker_core::protocol::{
 use broker_core::sorted::SortedMap;
 use broker_core::trace::TransactionPhase as Phase;
 use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, TransactionVersion, TransactionalId};
+use sim_events::history::At;
+use sim_events::words;
 
-use crate::history::At;
 use crate::model::groups::sessions::GroupExchange;
 use crate::model::transactions::settled::Settled;
 use crate::model::{Evidence, Model, Scene};
 use crate::rule::{Rule, Tier};
 use crate::verdict::Check;
-use crate::words;
 
 type Producer = (ProducerId, ProducerEpoch);
 /// The shape of a finding, if there is one.

@@ -4,8 +4,8 @@ use broker_core::protocol::{IsolationLevel, OffsetSpec};
 use broker_core::sorted::sort;
 use broker_core::trace::{Event, FetchServed, StableRead};
 use broker_core::types::{Offset, TopicPartition};
+use sim_events::history::Decision;
 
-use crate::history::Decision;
 use crate::model::transactions::{Span, Status};
 use crate::model::{Harm, Model, ReplicaRef, Scene};
 use crate::rule::{Rule, Tier, violation};
@@ -120,7 +120,10 @@ impl Rule for StableReads {
         {
             report(scene, leader, (Check::R14, ruling, shape), || {
                 let (from, last, label) = (fact.from, fact.to.plus(-1), &leader.partition.label);
-                format!("served {} of {label}, but {why}", crate::words::offsets(from, last))
+                format!(
+                    "served {} of {label}, but {why}",
+                    sim_events::words::offsets(from, last)
+                )
             });
         }
     }

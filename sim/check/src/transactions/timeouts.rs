@@ -4,15 +4,15 @@ use broker_core::config::millis;
 use broker_core::sorted::sort_by_key;
 use broker_core::trace::TransactionCause;
 use reports::numbers::counted;
+use reports::units::show_duration;
+use sim_events::history::Decision;
 
 use crate::Finish;
 use crate::deadline::{Excuses, Who};
-use crate::history::Decision;
 use crate::model::transactions::calls::Transaction;
 use crate::model::transactions::ids::{Id, Write};
 use crate::model::{Evidence, Model, Notes, Scene};
 use crate::rule::{Rule, Tier};
-use crate::units::show_duration;
 use crate::verdict::{Check, Clause, Count, Ruling, with_way_out};
 
 #[derive(Default)]

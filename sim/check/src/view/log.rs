@@ -6,10 +6,10 @@ use core::ops::Range;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use sim_history::curve::waiting_since;
-use sim_history::steps::Steps;
+use sim_events::curve::waiting_since;
+use sim_events::history::SimTime;
+use sim_events::steps::Steps;
 
-use crate::history::SimTime;
 use crate::model::transactions::Status;
 use crate::model::{Ledger, Partition};
 
@@ -33,7 +33,6 @@ pub struct Log {
 
 /// Whose lag is meant.
 #[derive(Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Reader {
     /// Every record below the high watermark counts.
     ReadUncommitted,
@@ -85,19 +84,16 @@ impl Log {
     }
 
     /// The high watermark over time.
-    #[must_use]
     pub fn high_watermark(&self) -> &Steps {
         &self.end
     }
 
     /// Whether any producer has committed a transactional batch to it.
-    #[must_use]
     pub fn has_transactions(&self) -> bool {
         !self.transactions.is_empty()
     }
 
     /// The last stable offset over time.
-    #[must_use]
     pub fn last_stable_offset(&self) -> Steps {
         self.end.map(|end| {
             let decided = self.transactions.partition_point(|(_, marker)| *marker < end);
@@ -106,7 +102,6 @@ impl Log {
     }
 
     /// The running total of the committed records that count for `reader`, including those that were lost later.
-    #[must_use]
     pub fn total(&self, reader: Reader) -> Steps {
         let mut total = Steps::default();
         let mut previous = 0;
@@ -119,7 +114,6 @@ impl Log {
 
     /// The records from `position` on that are still there to be read. A position holds from the start of the trial, so
     /// a consumer that starts late is behind from its first record on.
-    #[must_use]
     pub fn lag(&self, position: &Steps, reader: Reader) -> Steps {
         let first = self.first_unread(position, reader);
         let lag = first.combine(&self.readable_end(reader), |from, to| self.records(from, to, reader));
@@ -130,7 +124,6 @@ impl Log {
     }
 
     /// The age of the first of those records, which counts from when it became committed.
-    #[must_use]
     pub fn age(&self, position: &Steps, reader: Reader) -> Steps {
         const CAUGHT_UP: i64 = -1;
         let first = self.first_unread(position, reader);

@@ -10,15 +10,14 @@ use core::ops::Range;
 use broker_core::config::IsolationLevel;
 use broker_core::sorted::{SortedMap, SortedSet, sort_by_key};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicName, TopicPartition};
-use sim_history::steps::Steps;
+use sim_events::history::{Decision, SimTime, Uid};
+use sim_events::steps::Steps;
 
-use crate::history::{Decision, SimTime, Uid};
 use crate::model::groups::owners::Owners;
+pub use crate::model::groups::owners::Tenure;
 use crate::model::sends::{Outcome, Send};
 use crate::model::transactions::Status;
 use crate::{Checks, Contract};
-
-pub use crate::model::groups::owners::Tenure;
 pub use log::{Log, Reader};
 
 /// The model as it is now.
@@ -26,7 +25,6 @@ pub use log::{Log, Reader};
 pub struct View<'a>(&'a Checks);
 
 /// A send that has no result yet.
-#[non_exhaustive]
 pub struct OpenSend<'a> {
     /// Where its record goes.
     pub topic: &'a TopicName,
@@ -36,7 +34,6 @@ pub struct OpenSend<'a> {
 
 /// Where the latencies of a record begin.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct Life {
     /// When it was handed to its producer.
     pub sent: SimTime,
@@ -48,7 +45,6 @@ pub struct Life {
 
 /// What a consumer group did with its partitions during the whole trial.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct GroupHistory {
     /// The offset from which it had yet to work, in each partition that it read or had to read.
     pub positions: SortedMap<TopicPartition, Steps>,
@@ -64,16 +60,12 @@ pub struct GroupHistory {
 
 impl Checks {
     /// A model that judges nothing, for figures outside a trial.
-    #[doc(hidden)]
-    #[must_use]
     pub fn without_rules() -> Checks {
         Checks::of(&Contract::default()).with_rules(|_| false)
     }
 
     /// What is known so far.
-    #[doc(hidden)]
     #[inline]
-    #[must_use]
     pub fn view(&self) -> View<'_> {
         View(self)
     }
@@ -81,7 +73,6 @@ impl Checks {
 
 impl Life {
     /// A record that was sent as soon as it was offered.
-    #[must_use]
     pub fn sent_at(time: SimTime) -> Life {
         Life {
             sent: time,
@@ -93,25 +84,21 @@ impl Life {
 
 impl<'a> View<'a> {
     /// Whether a program has sent a record with this uid. A user's value may only look as if it had one.
-    #[must_use]
     pub fn is_sent(self, uid: Uid) -> bool {
         uid < self.0.model.sends.next_uid()
     }
 
     /// Whether a record only shows that its sender reaches a partition.
-    #[must_use]
     pub fn is_probe(self, uid: Uid) -> bool {
         self.0.model.sends.find(uid).is_some_and(|send| send.is_probe)
     }
 
     /// The send of a record, unless it has ended or is a probe.
-    #[must_use]
     pub fn open_send(self, uid: Uid) -> Option<OpenSend<'a>> {
         self.if_open(self.0.model.sends.find(uid)?)
     }
 
     /// Every send without a result, other than probes.
-    #[must_use]
     pub fn open_sends(self) -> Vec<OpenSend<'a>> {
         let sends = &self.0.model.sends;
         let mut open = Vec::from_iter(sends.pending_sends(None).filter_map(|send| self.if_open(send)));
@@ -130,7 +117,6 @@ impl<'a> View<'a> {
     }
 
     /// Whether the load has ended, and all that this producer can still be sending is probes.
-    #[must_use]
     pub fn sends_only_probes(self, node: NodeId) -> bool {
         let model = &self.0.model;
         !model.contract.is_from_wire
@@ -139,7 +125,6 @@ impl<'a> View<'a> {
     }
 
     /// Where the latencies of a record begin; `None` for a probe, and for a uid that nobody has sent.
-    #[must_use]
     pub fn life(self, uid: Uid) -> Option<Life> {
         let model = &self.0.model;
         let send = model.sends.find(uid).filter(|send| !send.is_probe)?;
@@ -151,13 +136,11 @@ impl<'a> View<'a> {
     }
 
     /// Whether a group has processed a record before, or the original of which it is a retry.
-    #[must_use]
     pub fn has_processed(self, group: &GroupId, uid: Uid) -> bool {
         self.0.counter.readers.has_processed(&self.0.model, group, uid)
     }
 
     /// The record that a group's own retry stands for, and where the group read it.
-    #[must_use]
     #[inline]
     pub fn original(self, group: &GroupId, uid: Uid) -> Option<(Uid, (TopicPartition, Offset))> {
         let groups = &self.0.model.groups;
@@ -167,7 +150,6 @@ impl<'a> View<'a> {
     }
 
     /// Whether the record at this offset was sent in a transaction.
-    #[must_use]
     #[inline]
     pub fn is_transactional(self, partition: TopicPartition, offset: Offset) -> bool {
         !self.0.model.transactions.ids.is_empty()
@@ -177,7 +159,6 @@ impl<'a> View<'a> {
     }
 
     /// Whether the record that was read at this offset was aborted.
-    #[must_use]
     pub fn is_aborted(self, partition: TopicPartition, offset: Offset, uid: Option<Uid>) -> bool {
         let model = &self.0.model;
         let stored = model.find(partition).and_then(|log| log.ledger.at(offset));
@@ -199,7 +180,6 @@ impl<'a> View<'a> {
     }
 
     /// How many of these offsets do not hold a probe.
-    #[must_use]
     pub fn without_probes(self, partition: TopicPartition, offsets: Range<Offset>) -> u64 {
         let log = self.0.model.find(partition).into_iter();
         let records = log.flat_map(|log| log.ledger.records.between(offsets.start, offsets.end));
@@ -208,7 +188,6 @@ impl<'a> View<'a> {
     }
 
     /// The offset after the last committed record of a partition.
-    #[must_use]
     pub fn committed_end(self, partition: TopicPartition) -> Offset {
         self.0
             .model
@@ -217,7 +196,6 @@ impl<'a> View<'a> {
     }
 
     /// The history of each partition that programs have written to.
-    #[must_use]
     pub fn logs(self) -> SortedMap<TopicPartition, Log> {
         let mut logs = SortedMap::new();
         for partition in self.0.model.partitions.iter() {
@@ -229,7 +207,6 @@ impl<'a> View<'a> {
     }
 
     /// The history of each consumer group, in a trial that ended at `end`.
-    #[must_use]
     pub fn groups(self, end: SimTime) -> SortedMap<GroupId, GroupHistory> {
         let model = &self.0.model;
         let mut groups: SortedMap<GroupId, GroupHistory> = SortedMap::new();
@@ -269,13 +246,11 @@ impl<'a> View<'a> {
     }
 
     /// The scenario's workers, unless the trial is judged from the wire.
-    #[must_use]
-    pub fn workers(self) -> &'a [crate::scenario::WorkerGroup] {
+    pub fn workers(self) -> &'a [sim_scenario::scenario::WorkerGroup] {
         &self.0.model.contract.workers
     }
 
     /// The partitions that the scenario's workers have to read for a consumer group, or for a share group.
-    #[must_use]
     pub fn subscribed_partitions(self, group: &GroupId, is_share: bool) -> Vec<TopicPartition> {
         let mut partitions = Vec::new();
         for workers in self.0.model.groups.workers.of_group(group) {
@@ -287,7 +262,6 @@ impl<'a> View<'a> {
     }
 
     /// The partitions that the scenario's consumers of this name have to read.
-    #[must_use]
     pub fn consumed_partitions(self, name: &str) -> Vec<TopicPartition> {
         let mut consumers = self.0.model.contract.consumers.iter();
         match consumers.find(|consumers| consumers.name == name) {

@@ -3,15 +3,15 @@
 use broker_core::config::millis;
 use broker_core::protocol::{CreatePartitionsRequest, ErrorCode, NewTopic, Request, Response, TopicReference};
 use broker_core::types::{Offset, TopicId, TopicPartition};
+use sim_events::history::SimTime;
+use sim_events::words;
 
 use crate::deadline::{Deadline, Excuses, Who};
-use crate::history::SimTime;
 use crate::kafka;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Partition, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
-use crate::words;
 
 #[derive(Default)]
 pub(crate) struct AdminResults;

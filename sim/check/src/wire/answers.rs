@@ -4,9 +4,10 @@ use core::time::Duration;
 
 use broker_core::protocol::{ConfigResource, ErrorCode, IsolationLevel, OffsetSpec, Request, Response};
 use broker_core::types::{EpochEndOffset, LeaderEpoch, Timestamp, TopicPartition};
+use sim_events::history::Link;
+use sim_events::words::error_name;
 
 use crate::deadline::{Deadline, Excuses, Who, slack};
-use crate::history::Link;
 use crate::kafka::codec_id;
 use crate::model::share::{SessionRequest, acknowledge_result};
 use crate::model::transactions::ids::Id;
@@ -14,7 +15,6 @@ use crate::model::wire::{Asked, Exchange, is_routine};
 use crate::model::{Harm, Leading, Model, Partition, Replica, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Ruling, Weakness};
-use crate::words::error_name;
 
 /// Some errors are only caused by a defect in a client or a broker.
 #[derive(Default)]

@@ -7,12 +7,12 @@ use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, PartitionIndex};
+use reports::units::show_seconds;
+use sim_events::history::{Entry, SimTime, What};
 
 use crate::deadline::{Excuses, Who, slack};
-use crate::history::{Entry, SimTime, What};
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier, violation};
-use crate::units::show_seconds;
 use crate::verdict::Check;
 
 /// A program hears alternately that a partition was assigned and that it was taken away.

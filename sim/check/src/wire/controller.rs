@@ -5,8 +5,8 @@ use broker_core::protocol::{AlterPartitionRequest, AlterPartitionResponse, Reque
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{BrokerChanged, Event, QuorumRole};
 use broker_core::types::{BrokerEpoch, NodeId};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Registration, Scene};
 use crate::rule::{Rule, Tier, violation};

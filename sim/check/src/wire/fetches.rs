@@ -3,11 +3,10 @@
 use broker_core::protocol::{IsolationLevel, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{Link, SimTime};
 
-use crate::history::{Link, SimTime};
-use crate::model::format;
 use crate::model::wire::{Asked, Connection, Exchange, ROOMY_FETCH};
-use crate::model::{Model, Nodes, Partition, Scene};
+use crate::model::{Model, Nodes, Partition, Scene, format};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::{Check, Clause, Ruling};
 

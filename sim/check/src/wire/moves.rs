@@ -4,8 +4,8 @@
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::types::{NodeId, TopicPartition};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::versions::Versions;
 use crate::model::wire::Exchange;
 use crate::model::{Model, Scene, StateChange};

@@ -6,14 +6,14 @@ use broker_core::protocol::{OffsetSpec, Request, Response};
 use broker_core::sorted::IndexedMap;
 use broker_core::trace::{Event, ResetCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{ConsumerFailure, Entry, What};
+use sim_events::words;
 
 use crate::client_libraries::other_out_of_range_policy;
-use crate::history::{ConsumerFailure, Entry, What};
 use crate::model::wire::{Connection, Exchange};
 use crate::model::{Harm, Model, Scene};
 use crate::rule::{Rule, Tier, violation};
 use crate::verdict::Check;
-use crate::words;
 
 /// How far a consumer's clock is from the right time at most, in milliseconds, besides its drift.
 const CLOCK: u64 = 100;

@@ -4,9 +4,9 @@ use broker_core::config::millis;
 use broker_core::protocol::{ApiKey, CoordinatorType, ErrorCode, Request, Response};
 use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::{GroupEpoch, NodeId};
+use sim_events::history::SimTime;
 
 use crate::deadline::{Excuses, Who, slack};
-use crate::history::SimTime;
 use crate::kafka::Change;
 use crate::model::wire::{Asked, Connection, Exchange};
 use crate::model::{Model, Notes, Scene};

@@ -1,9 +1,10 @@
 //! Histories that look bad and that the contract allows: the clause must be named, and nothing may be called a
 //! violation that follows from it.
 
+use sim_events::checks::{Check, Clause};
+
 use super::script::{Contract, PLAIN, judge};
 use super::{BEGIN, LOOSE, ONE, Story, UNCLEAN, check_stories};
-use sim_history::verdict::{Check, Clause};
 
 /// Broker 1 acks `b` alone and is replaced by broker 2.
 pub(super) const LEADER_CHANGE: &str = "

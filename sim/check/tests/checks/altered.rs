@@ -8,10 +8,9 @@ use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::{Event, GroupState};
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
-
 use sim_check::{Checks, Contract, Finish, Judged};
-use sim_history::history::{At, Entry, Link, Observer, Traffic, What};
-use sim_history::verdict::{Check, Findings};
+use sim_events::checks::{Check, Findings};
+use sim_events::history::{At, Entry, Link, Observer, Traffic, What};
 use sim_scenario::nemesis;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
@@ -378,7 +377,7 @@ impl Observer for Between {
         self.1.segments(node, &segments);
     }
 
-    fn node_congested(&mut self, at: At, node: NodeId, until: sim_history::history::SimTime) {
+    fn node_congested(&mut self, at: At, node: NodeId, until: sim_events::history::SimTime) {
         self.1.node_congested(at, node, until);
     }
 
@@ -386,7 +385,7 @@ impl Observer for Between {
         self.1.look(at, awaited, hindered);
     }
 
-    fn last_expiry(&self, now: At) -> Option<sim_history::history::SimTime> {
+    fn last_expiry(&self, now: At) -> Option<sim_events::history::SimTime> {
         self.1.last_expiry(now)
     }
 

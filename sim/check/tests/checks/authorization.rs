@@ -2,10 +2,10 @@
 
 use broker_core::trace::Event;
 use broker_core::types::acl::{Acl, Operation, PatternType, Permission};
+use sim_events::checks::Check;
 
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
-use sim_history::verdict::Check;
 
 /// The checks that these tests see violated.
 pub(super) const BROKEN: [Check; 1] = [Check::WrongAuthorization];

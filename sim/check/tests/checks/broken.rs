@@ -1,8 +1,9 @@
 //! Histories of a system that breaks its word: the right checks must answer, and no others.
 
+use sim_events::checks::Check;
+
 use super::script::{Contract, PLAIN};
 use super::{LOOSE, ONE, Story, check_stories};
-use sim_history::verdict::Check;
 
 pub const STORIES: &[Story<'_>] = &[
     Story {

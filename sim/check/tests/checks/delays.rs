@@ -1,7 +1,8 @@
 //! Harm that is only delay: something is held longer than its settings justify.
 
+use sim_events::checks::Check;
+
 use super::altered::{Altered, findings};
-use sim_history::verdict::Check;
 
 /// The evidence of the violations of a check.
 fn evidence(scenario: &str, altered: Altered, check: Check) -> String {

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use sim_check::{Checks, Contract, Judged};
+use sim_events::checks::{Check, Ruling};
+use sim_events::history::{At, Entry, Observer, Uid, What};
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse;
 use sim_world::world;
 
 use super::altered::{judge, run};
-use sim_check::{Checks, Contract, Judged};
-use sim_history::history::{At, Entry, Observer, Uid, What};
-use sim_history::verdict::{Check, Ruling};
-use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::parse::parse;
 
 const SCENARIO: &str = r#"
 duration = "80s"

@@ -1,13 +1,13 @@
 //! Whole trials in which workers read what other workers have forwarded, or lose the inputs of a transaction.
 
 use reports::account::Amount;
+use sim_check::{Checks, Judged};
+use sim_events::checks::Check;
+use sim_events::history::{Uid, What};
+use sim_scenario::scenario::parse::parse;
 
 use super::altered::{self, Altered, findings};
 use super::clauses::trials::DELETED_INPUT;
-use sim_check::{Checks, Judged};
-use sim_history::history::{Uid, What};
-use sim_history::verdict::Check;
-use sim_scenario::scenario::parse::parse;
 
 /// Half of the records of one key fail twice. The restart makes `billing` dead-letter them again.
 fn shop(billing: &str, reader: &str) -> String {

@@ -3,12 +3,12 @@
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
-
-use super::altered::run;
 use sim_check::Checks;
-use sim_history::history::{At, Entry, Link, Observer, Traffic};
+use sim_events::history::{At, Entry, Link, Observer, Traffic};
 use sim_scenario::scenario::parse::parse;
 use sim_world::world;
+
+use super::altered::run;
 
 const SCENARIO: &str = r#"
 duration = "50s"

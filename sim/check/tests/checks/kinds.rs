@@ -3,13 +3,13 @@
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use sim_check::{Checks, Contract, Judged, MODEL_DEFECT};
+use sim_events::checks::Check;
+use sim_events::history::What;
+use sim_scenario::scenario::parse::parse;
 use sim_world::world;
 
 use super::altered::{Altered, Between, findings, judge, run};
-use sim_check::{Checks, Contract, Judged, MODEL_DEFECT};
-use sim_history::history::What;
-use sim_history::verdict::Check;
-use sim_scenario::scenario::parse::parse;
 
 const SCENARIO: &str = r#"duration = "16s"
 settle = "5s"

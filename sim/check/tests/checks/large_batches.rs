@@ -1,7 +1,8 @@
 //! A batch that is larger than a segment fails its sends.
 
+use sim_events::checks::{Check, Findings};
+
 use super::altered::{Altered, findings};
-use sim_history::verdict::{Check, Findings};
 
 fn run(record_size: u32) -> Findings {
     let scenario = format!(

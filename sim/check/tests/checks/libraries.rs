@@ -1,10 +1,10 @@
 //! What a client library does by design is accepted from that library, and from no other.
 
 use broker_core::config::Library;
+use sim_events::checks::Check;
 
 use super::altered::{Altered, findings};
 use super::ordinary::{assert_passes, assert_violates};
-use sim_history::verdict::Check;
 
 /// A producer and workers with these keys.
 pub(super) fn shop(producer: &str, workers: &str, faults: &str) -> String {

@@ -3,13 +3,13 @@
 use broker_core::client::consumer::Rebalance;
 use broker_core::trace::{Event, TopicCreated};
 use broker_core::types::{NodeId, Offset, TopicId, TopicPartition};
+use sim_events::checks::Check;
+use sim_events::history::What;
 
 use super::BEGIN;
 use super::groups::{AFTER, ONE};
 use super::script::{Contract, PLAIN, Step, found, judge, steps, watch};
 use super::stage::{CONSUMER, ORDERS};
-use sim_history::history::What;
-use sim_history::verdict::Check;
 
 fn finds(contract: Contract, script: &str) -> String {
     found(&judge(&format!("{BEGIN}{script}"), contract))

@@ -53,10 +53,10 @@ mod witness;
 
 use script::{Contract, PLAIN, found, judge};
 // The checks find the rules for pipelines at link time.
-use sim_judge as _;
+use sim_check::programs::judge as _;
 
 use sim_check::Judged;
-use sim_history::verdict::Ruling;
+use sim_events::checks::Ruling;
 
 /// Three replicas in sync, broker 1 leading.
 const BEGIN: &str = "

@@ -2,13 +2,13 @@
 
 use broker_core::protocol::Request;
 use reports::account::Count;
+use sim_check::{Checks, Contract, Judged};
+use sim_events::checks::Check;
+use sim_scenario::scenario::parse::parse;
 use sim_world::world::{self, Report};
 
 use super::altered::{self, Altered};
 use super::clauses::wire;
-use sim_check::{Checks, Contract, Judged};
-use sim_history::verdict::Check;
-use sim_scenario::scenario::parse::parse;
 
 /// The group has processed the first records when it stops, and more arrive before the reset.
 pub(super) const RESET: &str = r#"duration = "14s"

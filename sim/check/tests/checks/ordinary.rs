@@ -2,10 +2,10 @@
 
 use broker_core::protocol::Response;
 use broker_core::trace::{Event, TransactionPhase};
+use sim_events::checks::{Check, Findings, Ruling};
+use sim_events::history::{TransactionStep, What};
 
 use super::altered::{Altered, findings};
-use sim_history::history::{TransactionStep, What};
-use sim_history::verdict::{Check, Findings, Ruling};
 
 /// A worker with these keys reads a light load.
 fn shop(worker: &str, faults: &str) -> String {

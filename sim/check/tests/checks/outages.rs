@@ -1,7 +1,8 @@
 //! When clients stand still because a partition is out of service, a finding says which and why.
 
+use sim_events::checks::{Check, Clause, Finding, Ruling};
+
 use super::altered::{Altered, findings};
-use sim_history::verdict::{Check, Clause, Finding, Ruling};
 
 /// The findings about outages, when `fault` begins after five seconds.
 fn outages(offsets_replicas: u32, topic: &str, fault: &str) -> Vec<Finding> {

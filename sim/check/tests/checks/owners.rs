@@ -3,13 +3,13 @@
 use broker_core::protocol::Response;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, TopicPartition};
+use sim_check::{Checks, Tier};
+use sim_events::checks::{Check, Findings, Weakness};
+use sim_events::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
+use sim_scenario::scenario::parse::parse;
 use sim_world::world;
 
 use super::altered::run;
-use sim_check::{Checks, Tier};
-use sim_history::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
-use sim_history::verdict::{Check, Findings, Weakness};
-use sim_scenario::scenario::parse::parse;
 
 const UPGRADE: &str = include_str!("../../../../scenarios/regressions/upgrade-after-downgrade.toml");
 

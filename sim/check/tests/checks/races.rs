@@ -3,14 +3,14 @@
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::trace::{BecameFollower, BecameLeader, Event};
 use broker_core::types::{NodeId, Offset, Sequence};
+use sim_events::checks::Check;
+use sim_events::history::What;
 
 use super::BEGIN;
 use super::altered::{Altered, findings_of_seed};
 use super::groups::{AFTER, ONE};
 use super::omissions::assert_found;
 use super::script::judge;
-use sim_history::history::What;
-use sim_history::verdict::Check;
 
 #[test]
 fn a_coordinator_repeats_a_write_whose_isr_shrank_as_it_committed() {

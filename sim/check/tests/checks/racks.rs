@@ -2,10 +2,10 @@
 
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use sim_events::checks::{Check, Findings};
 
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
-use sim_history::verdict::{Check, Findings};
 
 /// The checks that only these tests see violated.
 pub(super) const BROKEN: [Check; 1] = [Check::LateResponse];

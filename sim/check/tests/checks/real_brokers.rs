@@ -2,11 +2,11 @@
 
 use broker_core::protocol::{Request, Response};
 use broker_core::types::NodeId;
+use sim_check::{Contract, Judged};
+use sim_events::checks::{Check, Findings};
+use sim_events::history::Traffic;
 
 use super::clauses::wire::{judged_through, judged_with};
-use sim_check::{Contract, Judged};
-use sim_history::history::Traffic;
-use sim_history::verdict::{Check, Findings};
 
 const MISSED_HIGH_WATERMARK: &str = include_str!("../../../../scenarios/regressions/missed-high-watermark.toml");
 const WITH_RACK: &str = r#"config = { "auto.offset.reset" = "earliest", "client.rack" = "b" }"#;

@@ -3,12 +3,12 @@
 use broker_core::config::Limit;
 use broker_core::trace::{Event, FoundSegment, TruncationCause};
 use broker_core::types::Offset;
+use sim_events::checks::{Check, Finding};
 
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
 use super::script::{Contract, PLAIN, Step, judge, steps, watch};
 use super::{BEGIN, Story, check_stories};
-use sim_history::verdict::{Check, Finding};
 
 /// Four records in segments of two each, all read but for the last two.
 const FOUR: &str = "

@@ -123,16 +123,14 @@ use broker_core::protocol::{ApiKey, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
-
-use super::stage::{ORDERS, Stage, node, number};
-use sim_check::Checks;
-use sim_check::Finish;
-use sim_check::Judged;
-use sim_history::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, What};
+use sim_check::{Checks, Finish, Judged};
+use sim_events::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, What};
 use sim_scenario::scenario::{
     Bounds, Cluster, CommitMode, ConsumerGroup, Expectation, Hardware, Keys, Limits, Network, ProducerGroup, Scenario,
     Topic, WorkerGroup, WorkerProgram,
 };
+
+use super::stage::{ORDERS, Stage, node, number};
 
 /// What a script promises besides what happens.
 #[derive(Clone, Copy)]
@@ -360,7 +358,7 @@ pub fn judge_with(script: &str, contract: Contract, keep: impl Fn(sim_check::Rul
 /// The findings in one line: the names of violated checks, and those with something allowed or unknown in brackets.
 pub fn found(judged: &Judged) -> String {
     let mut words = Vec::new();
-    for check in sim_history::verdict::Check::ALL {
+    for check in sim_events::checks::Check::ALL {
         let name = check.id();
         if judged.findings.violations(*check) > 0 {
             words.push(name.to_owned());

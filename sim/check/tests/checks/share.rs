@@ -7,11 +7,11 @@ use broker_core::trace::{
     Branch, Event, RecordCause, RecordsChanged, SharePartitionChange, ShareRecordKind, ShareStateWritten,
 };
 use broker_core::types::Offset;
+use sim_events::checks::{Check, Findings, Ruling};
+use sim_events::history::{ShareStep, What};
 
 use super::altered::{Altered, findings};
 use super::clauses::wire;
-use sim_history::history::{ShareStep, What};
-use sim_history::verdict::{Check, Findings, Ruling};
 
 /// Records are accepted, released, exhausted and dead-lettered. One member outlasts its locks, and is killed.
 pub(super) const QUEUE: &str = r#"duration = "12s"

@@ -3,12 +3,12 @@
 use broker_core::protocol::{ErrorCode, Request, ShareSessionEpoch};
 use broker_core::trace::Event;
 use broker_core::types::{GroupEpoch, Offset};
+use sim_events::checks::Check;
+use sim_events::history::ShareStep;
 
 use super::altered::{Altered, findings_of_seed};
 use super::omissions::assert_found;
 use super::share::step;
-use sim_history::history::ShareStep;
-use sim_history::verdict::Check;
 
 const CLUSTER: &str = r#"
 cluster.version = "4.4"

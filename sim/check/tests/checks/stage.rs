@@ -7,11 +7,11 @@ use broker_core::types::{
     BrokerEpoch, GroupEpoch, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch,
     ProducerId, Sequence, Timestamp, TopicId, TopicPartition,
 };
+use sim_check::inspect::log_state;
+use sim_events::history::{Environment, PolledRecord, SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What};
 
 use super::script::{Contract, Step};
 use super::stage_retention::Parts;
-use sim_check::inspect::log_state;
-use sim_history::history::{Environment, PolledRecord, SendFailed, SendUnknown, SendsOk, SentRecord, Uid, What};
 
 pub(super) const ORDERS: TopicPartition = TopicPartition {
     topic: TopicId(100),

@@ -1,7 +1,8 @@
 //! What happens to disks, as scripts say it.
 
+use sim_events::history::{Environment, What};
+
 use super::stage::{ORDERS, Stage, node, offset};
-use sim_history::history::{Environment, What};
 
 impl Stage {
     pub(super) fn disk(&mut self, verb: &str, words: &[&str]) {

@@ -6,12 +6,12 @@ use broker_core::types::{
     GroupEpoch, GroupId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch, PartitionIndex, Timestamp, TopicId,
     TopicName, TopicPartition,
 };
-
-use super::stage::{ORDERS, Stage, content, node, number, offset, option, uid};
-use sim_history::history::{
+use sim_events::history::{
     CommitEnded, CommitInvoked, ConsumerFailure, Hop, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendsOk,
     SentRecord, SimTime, Sought, What, fingerprint,
 };
+
+use super::stage::{ORDERS, Stage, content, node, number, offset, option, uid};
 
 pub(super) const OFFSETS: TopicPartition = TopicPartition {
     topic: TopicId(200),

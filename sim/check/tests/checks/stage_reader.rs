@@ -3,9 +3,9 @@
 use broker_core::protocol::OffsetSpec;
 use broker_core::trace::{self, Event, ResetCause};
 use broker_core::types::LeaderEpoch;
+use sim_events::history::{Paused, Sought, SoughtTo, What};
 
 use super::stage::{CONSUMER, ORDERS, Stage, number, offset, option};
-use sim_history::history::{Paused, Sought, SoughtTo, What};
 
 impl Stage {
     pub(super) fn reader(&mut self, verb: &str, words: &[&str]) {

@@ -3,10 +3,10 @@
 use broker_core::protocol::{Header, RecordBatch};
 use broker_core::trace::{self, Event, ReplicaRole, ResetCause, StartCause};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, Timestamp};
+use sim_events::history::fingerprint;
+use sim_events::mark;
 
 use super::stage::{ORDERS, Stage, content, number, offset, option, uid};
-use sim_history::history::fingerprint;
-use sim_history::mark;
 
 /// What a record holds.
 pub(super) struct Parts {

@@ -18,11 +18,11 @@ use broker_core::protocol::{
     OffsetCommitRequest, ProduceRequest, Request, Response,
 };
 use broker_core::types::{GroupEpoch, NodeId, Timestamp};
+use sim_events::history::{Link, What};
 
 use super::script::Step;
 use super::stage::{Stage, node, number, offset, option};
 use super::stage_groups::{epoch, partition, partitions};
-use sim_history::history::{Link, What};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

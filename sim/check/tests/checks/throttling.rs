@@ -5,10 +5,10 @@ use core::time::Duration;
 use broker_core::config::{ByteRates, QuotaKind};
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::Event;
+use sim_events::checks::Check;
 
 use super::altered::{Altered, findings};
 use super::omissions::assert_found;
-use sim_history::verdict::Check;
 
 /// The checks that these tests see violated.
 pub(super) const BROKEN: [Check; 2] = [Check::RateAboveLimit, Check::UnjustifiedThrottle];

@@ -1,13 +1,13 @@
 //! What the rules expect of only some versions of Kafka.
 
 use broker_core::config::KafkaVersion;
+use sim_events::checks::Check;
 
 use super::BEGIN;
 use super::altered::Altered;
 use super::groups::{AFTER, ONE};
 use super::omissions::assert_found;
 use super::script::{Contract, PLAIN, judge};
-use sim_history::verdict::Check;
 
 pub(super) const fn newer(contract: Contract) -> Contract {
     Contract {

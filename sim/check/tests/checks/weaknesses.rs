@@ -4,12 +4,12 @@ use broker_core::config::GroupProtocol;
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::Event;
 use broker_core::types::{GroupEpoch, LeaderEpoch, NodeId, TransactionResult};
+use sim_events::checks::{Check, Findings, Weakness};
 
 use super::altered::{Altered, findings, findings_of_seed};
 use super::groups::{AFTER, ONE};
 use super::script::{PLAIN, judge};
 use super::{BEGIN, late_expansion};
-use sim_history::verdict::{Check, Findings, Weakness};
 
 const SHARED_EPOCH: &str = include_str!("../../../../scenarios/regressions/fenced-abort-taken-for-a-retry.toml");
 const DROPPED: &str = include_str!("../../../../scenarios/regressions/dropped-replica-in-elr.toml");

@@ -4,12 +4,12 @@ use core::fmt::Write as _;
 
 use broker_core::config::AutoOffsetReset;
 use broker_core::types::Offset;
+use sim_events::checks::Check;
+use sim_scenario::scenario::CommitMode;
 
 use super::script::{Contract, PLAIN, WORK, Work, judge, steps, watch};
 use super::stage::{ORDERS, uid};
 use super::{BEGIN, ONE, UNCLEAN};
-use sim_history::verdict::Check;
-use sim_scenario::scenario::CommitMode;
 
 /// The first finding of the check: when, evidence, witness.
 fn first(script: &str, contract: Contract, check: Check) -> String {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use reports::account::Count;
 use reports::details::Details;
 use serde::Serialize;
-use sim_engine::load::files::Loaded;
+use sim_runner::load::files::Loaded;
 use sim_scenario::toml_file::writer::{text, texts};
 
 use crate::results::Subject;
@@ -14,7 +14,6 @@ use crate::results::Subject;
 /// Of two findings on one weakening, the later one stands.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Finding {
     Harmless,
     NotChecked,

@@ -17,15 +17,14 @@ use core::cell::Cell;
 use core::ops::Range;
 use core::str::FromStr;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use reports::escape::printable;
 use reports::requirements::{Kind as RequirementKind, Requirement, Status};
-use sim_engine::load::files::{self, Loaded};
-use sim_engine::runner::outcome::Limit;
-use sim_history::verdict::Check;
+use sim_events::checks::Check;
+use sim_runner::load::files::{self, Loaded};
+use sim_runner::trial::outcome::Limit;
 use sim_scenario::faults::Target;
 use sim_scenario::toml_file::writer::commented;
 
@@ -83,7 +82,6 @@ impl FromStr for Acceptance {
 }
 
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// They replace each file's own.
     pub seeds: Option<Range<u64>>,
@@ -95,7 +93,6 @@ pub struct Options {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum MutateError {
     #[error("{0} fails as it is, by {1}\n  hint: make `trial run` pass first, or leave the file out with `-E`")]
     Red(String, String),

@@ -16,7 +16,6 @@ use super::harm::Finding;
 use super::trials::Mutant;
 
 #[derive(Debug, Serialize)]
-#[non_exhaustive]
 pub struct Report {
     pub schema_version: u32,
     #[serde(rename = "weakenings")]
@@ -34,7 +33,6 @@ pub struct Report {
 
 /// One weakening of one topic or client.
 #[derive(Debug, Serialize)]
-#[non_exhaustive]
 pub struct Row {
     pub name: &'static str,
     pub owner: String,

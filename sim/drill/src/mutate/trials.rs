@@ -3,8 +3,8 @@
 use core::ops::Range;
 
 use reports::requirements::{Kind, Requirements, Status};
-use sim_engine::load::files::Loaded;
-use sim_engine::runner::{Outcome, Verdict};
+use sim_runner::load::files::Loaded;
+use sim_runner::trial::{Outcome, Verdict};
 use sim_scenario::faults::Target;
 use sim_scenario::scenario::Scenario;
 use sim_scenario::toml_file::assignment::Assignment;

@@ -10,12 +10,11 @@ mod words;
 use std::io;
 use std::path::Path;
 
+use reports::html::index;
 use reports::whole;
-use reports_html::index;
 
 use crate::results::Results;
 use crate::{runbook, stored};
-
 pub use ci::{annotations, junit};
 pub use text::{markdown, replay, terminal};
 pub use words::{caveats, statement};

@@ -169,7 +169,6 @@ fn items(results: &Results, all: &[Weakness<'_>], has_figures: bool) -> Vec<Item
 }
 
 /// The command that replays the worst failure, whose trial is in `folder`.
-#[must_use]
 pub fn replay(results: &Results, folder: &Path) -> Option<String> {
     let mut ranked = ranked(results).into_iter();
     let (row, _) = ranked.find(|(row, cell)| row.has_trial() && results.is_failing(row, cell))?;

@@ -30,7 +30,6 @@ pub(super) fn headline(results: &Results) -> String {
 }
 
 /// What the drill showed: `passed: no loss and no lasting outage in 5 single failures`
-#[must_use]
 pub fn statement(results: &Results) -> String {
     let mut failing = BTreeSet::new();
     let mut harmed = BTreeSet::new();
@@ -66,7 +65,6 @@ pub fn statement(results: &Results) -> String {
 }
 
 /// What the last line adds to the verdict: `up to 55 sends failed in orders; 3 risks; assumes Java producers`
-#[must_use]
 pub fn caveats(results: &Results) -> Option<String> {
     let accepted = results.listing().count(Status::Accepted);
     let mut parts = tolerated_harms(results);

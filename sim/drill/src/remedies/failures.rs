@@ -1,6 +1,6 @@
 //! From the faults of a user's trial to the drill's failures that resemble them.
 
-use sim_engine::runner::Outcome;
+use sim_runner::trial::Outcome;
 use sim_scenario::faults::disk_error::DiskError;
 use sim_scenario::faults::disk_full::DiskFull;
 use sim_scenario::faults::kill::Kill;

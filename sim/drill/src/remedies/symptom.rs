@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use reports::account::Count;
 use reports::record::Measured;
 use reports::requirements::{Kind, Requirement, Status};
-use sim_engine::runner::outcome::{Limit, Limited};
-use sim_engine::runner::{Outcome, Verdict};
-use sim_history::verdict::Check;
+use sim_events::checks::Check;
+use sim_runner::trial::outcome::{Limit, Limited};
+use sim_runner::trial::{Outcome, Verdict};
 use sim_scenario::scenario::measures::{Quantity, Whose};
 use sim_scenario::scenario::{Measure, Scenario};
 

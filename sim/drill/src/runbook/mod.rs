@@ -69,13 +69,11 @@ pub(crate) fn save(results: &Results, weaknesses: &[&str], folder: &Path) -> io:
 }
 
 /// The files by which a folder's runbook is recognised.
-#[must_use]
 pub fn marked_files() -> [PathBuf; 2] {
     [FILE.into(), Path::new(FOLDER).join(CHECKS_FILE)]
 }
 
 /// The patch of the user's files in a drill's folder, if it has one.
-#[must_use]
 pub fn patch_in(folder: &Path) -> Option<PathBuf> {
     Some(folder.join(FOLDER).join(PATCH_FILE)).filter(|path| path.is_file())
 }
@@ -109,7 +107,6 @@ fn stored_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 /// Whether a drill wrote a file, which may have been edited since.
-#[must_use]
 pub fn is_generated(file: &Path) -> bool {
     matches!(Output::at(file).author(), Author::Trial | Author::Edited)
 }

@@ -19,7 +19,6 @@ const ON_BY_DEFAULT: &str = "delete.topic.enable";
 
 /// The brokers and topics of Compose files.
 #[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct Kafka {
     /// The version that comes closest to the brokers'. `None` without Compose files.
     pub version: Option<KafkaVersion>,
@@ -35,7 +34,6 @@ pub struct Kafka {
 
 /// What the files say about a topic.
 #[derive(Clone, PartialEq, Debug, Default)]
-#[non_exhaustive]
 pub struct StatedTopic {
     pub is_created: bool,
     pub partitions: Option<u32>,

@@ -41,7 +41,6 @@ pub use script::file_name;
 pub use service::Service;
 
 /// The variables of this process. As in Compose, they override those of `.env` files.
-#[must_use]
 pub fn shell_variables() -> BTreeMap<String, String> {
     env::vars_os()
         .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))

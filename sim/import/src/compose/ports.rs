@@ -12,7 +12,6 @@ const MAX_RANGE: usize = 64;
 
 /// A TCP port of a container.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Port {
     /// Where the service listens.
     pub target: u16,

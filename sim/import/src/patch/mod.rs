@@ -96,9 +96,6 @@ pub struct Files<'a> {
 
 impl<'a> Files<'a> {
     /// `arguments` and `profiles` are those of `described.imported`.
-    ///
-    /// # Errors
-    /// If a file is gone, or is no longer valid.
     pub fn open(
         arguments: &'a [String],
         profiles: &'a [String],

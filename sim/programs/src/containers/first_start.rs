@@ -8,13 +8,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use reports::escape::terminal;
-use sim_containers::Entry;
-use sim_engine::sweep::identity;
-use sim_gateway::virtual_time::FirstStart;
-use sim_gateway::{Command, Watch, expand};
+use sim_runner::sweep::identity;
 use sim_scenario::scenario::{ProgramGroup, Ready, VolumeSource};
 
 use super::{launch, store};
+use crate::gateway::virtual_time::FirstStart;
+use crate::gateway::{Command, Watch, expand};
+use crate::images::Entry;
 
 /// The folder in an entry.
 const FILES: &str = "files";

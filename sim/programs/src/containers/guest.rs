@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-use sim_gateway::{Command, Container, Mount, MountSource};
+use crate::gateway::{Command, Container, Mount, MountSource};
 
 const FOLDER: &str = "/.trial";
 

@@ -7,9 +7,10 @@ use std::path::{self, Path};
 use std::sync::{Mutex, PoisonError};
 
 use reports::escape;
-use sim_containers::Image;
-use sim_gateway::{Command, Container, Mount, MountSource};
 use sim_scenario::scenario::{ProgramGroup, VolumeSource};
+
+use crate::gateway::{Command, Container, Mount, MountSource};
+use crate::images::Image;
 
 /// Makes the command of one of the group's instances run from the image. Bind mounts are relative to `directory`.
 pub(super) fn configure(

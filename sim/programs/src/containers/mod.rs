@@ -11,9 +11,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use reports::escape::terminal;
-use sim_gateway::Command;
 use sim_scenario::scenario::{DatabaseKind, Listed, ProgramGroup, Query, Role, Scenario, Time, VolumeSource};
 
+use crate::gateway::Command;
 pub use store::image;
 
 /// Refuses images where they cannot run.
@@ -31,7 +31,7 @@ pub fn check_support(scenario: &Scenario, time: Time) -> io::Result<()> {
     #[cfg(virtual_time)]
     {
         static REFUSAL: std::sync::LazyLock<Option<String>> = std::sync::LazyLock::new(|| {
-            let mut features = sim_gateway::virtual_time::survey().into_iter();
+            let mut features = crate::gateway::virtual_time::survey().into_iter();
             let (.., result) = features.find(|(name, ..)| *name == "user namespaces")?;
             Some(result.err()?.to_string())
         });

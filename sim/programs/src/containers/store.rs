@@ -8,17 +8,15 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use reports::escape::terminal;
-use sim_containers::{Cache, Error, Image, Limits};
 use sim_scenario::scenario::ImageName;
+
+use crate::images::{Cache, Error, Image, Limits};
 
 const LIMIT_VARIABLE: &str = "TRIAL_CONTAINER_CACHE_GIB";
 
 static IMAGES: Mutex<BTreeMap<(ImageName, PathBuf), Arc<Image>>> = Mutex::new(BTreeMap::new());
 
 /// Unpacks an image unless the cache has it. Its path is relative to `directory`.
-///
-/// # Errors
-/// Of the kind `NotFound` if it has yet to be pulled or built, and `NotConnected` if an engine could not be asked.
 pub fn image(name: &ImageName, directory: &Path) -> io::Result<Arc<Image>> {
     let mut images = IMAGES.lock().unwrap_or_else(PoisonError::into_inner);
     let key = (name.clone(), directory.to_owned());
@@ -57,7 +55,7 @@ pub(super) fn cache() -> io::Result<Cache> {
         };
         limits.cache_bytes = u64::from(gibibytes.ok_or_else(refusal)?) << 30;
     }
-    let folder = sim_databases::cache_folder("containers").and_then(|folder| folder.canonicalize());
+    let folder = crate::databases::cache_folder("containers").and_then(|folder| folder.canonicalize());
     let folder = folder.map_err(|cause| {
         io::Error::other(format!(
             "cannot create the cache of images: {cause}\n  hint: set XDG_CACHE_HOME to a folder that you can write to"

@@ -1,9 +1,8 @@
 //! The bugs of client libraries in `docs/found.md` that the wire can tell.
 
 use sim_check::{Distinct, FailedStep};
-
-use sim_engine::observers::observation::Observation;
-use sim_history::verdict::Check;
+use sim_events::checks::Check;
+use sim_runner::observers::observation::Observation;
 
 /// The library and the section of the manual, if the program has both the library and the symptom.
 pub(super) fn known_bug(distinct: &Distinct, observation: &Observation) -> Option<String> {

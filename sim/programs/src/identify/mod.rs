@@ -11,10 +11,9 @@ use core::cmp::Reverse;
 use reports::findings::{Harm, Identity};
 use reports::summary::AllowedCount;
 use sim_check::{Distinct, FailedStep};
-
-use sim_engine::runner::outcome::{Judgement, Occurrence, Outcome, identified};
-use sim_history::history::SimTime;
-use sim_history::verdict::{Check, Clause, Finding, Word};
+use sim_events::checks::{Check, Clause, Finding, Word};
+use sim_events::history::SimTime;
+use sim_runner::trial::outcome::{Judgement, Occurrence, Outcome, identified};
 use sim_scenario::scenario::{ProducerGroup, Scenario};
 use sim_world::world::Report;
 

@@ -1,9 +1,8 @@
 //! Names a pipeline by its ends, so that adding or moving others changes nothing.
 
-use sim_judge::names::{input_name, sink_name};
-use xxhash_rust::xxh3::xxh3_64;
-
+use sim_check::programs::names::{input_name, sink_name};
 use sim_scenario::scenario::{DatabaseQuery, Filter, Listed, Pipeline, Selection};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Parts of the names of stores in which a service notes what it has done or has yet to do.
 const BOOKKEEPING: [&str; 8] = [
@@ -79,8 +78,9 @@ pub(super) fn is_bookkeeping(all: &[Pipeline], index: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use sim_runner::load::files::text_for_real_clients;
+
     use super::*;
-    use sim_engine::load::files::text_for_real_clients;
 
     fn pipelines(sinks: &[&str]) -> Vec<Pipeline> {
         let mut text = "topics = [{ name = 'orders' }]\ncommand = { run = 'true' }\n".to_owned();

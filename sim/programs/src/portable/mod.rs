@@ -13,15 +13,15 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use origin::relative;
 use reports::escape::{printable, terminal};
-pub use secrets::{Values, inherited as inherited_secrets};
-use sim_engine::load::files::{self, Loaded};
-use sim_gateway::expand;
-use sim_scenario::scenario::Role;
+use sim_runner::load::files::{self, Loaded};
 use sim_scenario::scenario::write::to_toml;
-use sim_scenario::scenario::{MainCommand, Ready, Scenario};
+use sim_scenario::scenario::{MainCommand, Ready, Role, Scenario};
 use sim_scenario::secrets::named;
+
+use crate::gateway::expand;
+pub use origin::relative;
+pub use secrets::{Values, inherited as inherited_secrets};
 
 /// What was taken out of the scenarios of one origin.
 #[derive(Clone)]
@@ -42,9 +42,6 @@ fn warn(warning: &str) {
 
 /// Gives a scenario an `origin`, folders that are relative to that, and placeholders for its secrets. `command`
 /// replaces its own.
-///
-/// # Errors
-/// When it has an origin that is not found, or a placeholder whose value cannot be used.
 pub fn detach(loaded: &mut Loaded, command: Option<MainCommand>) -> io::Result<()> {
     let scenario = &mut loaded.scenario;
     let has_own_programs = !scenario.program_texts().is_empty();

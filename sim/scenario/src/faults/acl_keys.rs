@@ -10,7 +10,6 @@ use crate::toml_file::writer::{list, text};
 section! {
     /// The ACLs of one user on one resource or prefix.
     #[derive(Default, Eq)]
-    #[non_exhaustive]
     pub struct AclEntry is ACL {
         name: "authorizer.acls",
         meaning: "what one user may or may not do to one resource",
@@ -57,7 +56,6 @@ impl Field for Vec<Operation> {
 
 impl AclEntry {
     /// The entry that allows a user these operations on exactly one resource.
-    #[must_use]
     pub fn allowing(user: &str, allow: Vec<Operation>, resource_type: ResourceType, name: &str) -> AclEntry {
         let named = |wanted| (resource_type == wanted).then(|| name.to_owned());
         AclEntry {
@@ -72,13 +70,11 @@ impl AclEntry {
     }
 
     /// The entry as an inline table.
-    #[must_use]
     pub fn to_toml(&self) -> String {
         self.write().inline()
     }
 
     /// One ACL for each of its operations.
-    #[must_use]
     pub fn acls(&self) -> Vec<Acl> {
         let Some((resource_type, name)) = self.resource() else {
             return Vec::new();

@@ -122,7 +122,6 @@ pub struct AlterConfig {
 
 impl AlterConfig {
     /// Makes its changes in the settings of its topic.
-    #[doc(hidden)]
     pub fn apply_to(&self, config: &mut TopicConfig) {
         for (key, change) in changes(&self.config) {
             if let ConfigChange::Set(text) = change {
@@ -132,7 +131,6 @@ impl AlterConfig {
     }
 
     /// Sets these keys of a topic.
-    #[must_use]
     pub fn new(topic: &str, config: toml::Table) -> AlterConfig {
         AlterConfig {
             topic: topic.to_owned(),
@@ -141,7 +139,6 @@ impl AlterConfig {
     }
 
     /// Has a compacted topic roll and clean its segments within seconds.
-    #[must_use]
     pub fn eager_compaction(topic: &str) -> AlterConfig {
         AlterConfig {
             topic: topic.to_owned(),
@@ -153,7 +150,6 @@ impl AlterConfig {
     }
 
     /// Sets a topic's `min.insync.replicas`.
-    #[must_use]
     pub fn min_insync_replicas(topic: &str, replicas: u16) -> AlterConfig {
         AlterConfig {
             topic: topic.to_owned(),

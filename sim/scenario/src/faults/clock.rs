@@ -2,14 +2,18 @@
 
 use core::time::Duration;
 
+use reports::units::{show_signed, show_signed_duration};
+use sim_events::history::Effect;
+
 use super::kind_keys::{kind, weight};
-use super::{Applied, Draw, Drawn, Drift, Entry, Fault, FaultKind, Primitives, Target, Victims, below, lasting};
-use super::{Objection, Surroundings, target};
-use crate::history::Effect;
-use crate::toml_file::keys::{Default::*, Key, Rule, Section, Type, key};
+use super::{
+    Applied, Draw, Drawn, Drift, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below,
+    lasting, target,
+};
+use crate::toml_file::keys::Default::*;
+use crate::toml_file::keys::{Key, Rule, Section, Type, key};
 use crate::toml_file::reader;
 use crate::toml_file::writer::signed_duration;
-use crate::units::{show_signed, show_signed_duration};
 
 /// See [`Clock`].
 pub const ENTRY: Entry = Entry {

@@ -32,7 +32,6 @@ impl Draw<'_> {
 
     /// One node. Half of them are aimed at: a partition's leader or follower, or the active controller. Those may be any
     /// node, so they are drawn only while no other is affected; faults drawn later may still overlap them.
-    #[must_use]
     pub fn node(&self) -> Option<Target> {
         let aimed = below(self.other, 100);
         let topics = &self.scenario.topics;
@@ -50,7 +49,6 @@ impl Draw<'_> {
     }
 
     /// Two different nodes, of which the first is free.
-    #[must_use]
     pub fn two_nodes(&self) -> Option<(Target, Target)> {
         let first = pick(self.free, self.who)?;
         let others: Vec<Target> = self.nodes.iter().filter(|node| **node != first).cloned().collect();
@@ -59,7 +57,6 @@ impl Draw<'_> {
     }
 
     /// From `least` to `most` free nodes, as far as there is room for them.
-    #[must_use]
     pub fn some_nodes(&self, least: usize, most: usize) -> Option<Vec<Target>> {
         let most = most.min(self.room as usize).min(self.free.len());
         let count = least + below(self.other, most.checked_sub(least)? as u64 + 1) as usize;
@@ -68,7 +65,6 @@ impl Draw<'_> {
     }
 
     /// The requests of one of the most common APIs, or its responses, between two that talk to each other.
-    #[must_use]
     pub fn messages(&self) -> Option<Messages> {
         let topic = pick(&self.scenario.topics, self.who)?;
         let bits = self.other.wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -104,14 +100,12 @@ impl Draw<'_> {
     }
 
     /// The same of any API, between any that speak it.
-    #[must_use]
     pub fn any_messages(&self) -> Option<Messages> {
         let talk = |api: &ApiKey| Some((self.sender(*api)?, Target::All, *api));
         self.one_way_of(ApiKey::ALL.iter().filter_map(talk).collect())
     }
 
     /// The same of an API that transactions use.
-    #[must_use]
     pub fn transaction_messages(&self) -> Option<Messages> {
         const APIS: [ApiKey; 7] = [
             ApiKey::InitProducerId,
@@ -127,7 +121,6 @@ impl Draw<'_> {
     }
 
     /// The same between a real program and the brokers. Nobody knows yet which APIs it uses.
-    #[must_use]
     pub fn program_messages(&self) -> Option<Messages> {
         const APIS: [ApiKey; 9] = [
             ApiKey::Produce,
@@ -218,38 +211,32 @@ impl Draw<'_> {
     }
 
     /// A worker.
-    #[must_use]
     pub fn worker(&self) -> Option<Target> {
         self.program(self.scenario.workers.iter())
     }
 
     /// A producer, a consumer or a worker.
-    #[must_use]
     pub fn client(&self) -> Option<Target> {
         self.program(self.scenario.clients().chain(&self.scenario.workers))
     }
 
     /// A worker, or an instance of `[[programs]]`.
-    #[must_use]
     pub fn worker_or_program(&self) -> Option<Target> {
         self.program(self.scenario.workers.iter().chain(&self.scenario.programs))
     }
 
     /// A producer, a consumer, a worker, or an instance of `[[programs]]`.
-    #[must_use]
     pub fn client_or_program(&self) -> Option<Target> {
         let simulated = self.scenario.clients().chain(&self.scenario.workers);
         self.program(simulated.chain(&self.scenario.programs))
     }
 
     /// A topic.
-    #[must_use]
     pub fn topic(&self) -> Option<TopicShape> {
         self.one_of(&self.scenario.topics)
     }
 
     /// One of these, unless there are none.
-    #[must_use]
     pub fn one_of<T: Clone>(&self, all: &[T]) -> Option<T> {
         pick(all, self.who)
     }
@@ -268,7 +255,6 @@ fn pick<T: Clone>(from: &[T], bits: u64) -> Option<T> {
 }
 
 /// A number below `bound` out of 64 random bits.
-#[must_use]
 pub fn below(bits: u64, bound: u64) -> u64 {
     ((u128::from(bits) * u128::from(bound)) >> 64) as u64
 }

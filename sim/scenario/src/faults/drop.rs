@@ -88,7 +88,6 @@ pub struct Drop(pub Messages);
 
 impl Drop {
     /// The same for the first connection that has such a message.
-    #[must_use]
     pub fn on_one_connection(self) -> Fault {
         DropFirst(self).into()
     }

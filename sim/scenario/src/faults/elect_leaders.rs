@@ -58,7 +58,6 @@ const SECTION: Section = Section {
 
 /// Asks the controller for an election in each of some partitions.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct ElectLeaders {
     /// The partitions.
     pub scope: Scope,

@@ -26,7 +26,6 @@ pub(super) const EXCHANGE: Key = optional(
 
 /// Holds or drops the requests or the replies that one program sends to another.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct ExchangeFault {
     /// The sender and the receiver.
     pub ends: Ends,
@@ -42,7 +41,6 @@ pub struct ExchangeFault {
 
 impl ExchangeFault {
     /// See the fields.
-    #[must_use]
     pub fn new(ends: Ends, label: Option<String>, response: bool, fate: Fate) -> ExchangeFault {
         ExchangeFault {
             ends,
@@ -54,7 +52,6 @@ impl ExchangeFault {
     }
 
     /// The same `drop` for one connection only.
-    #[must_use]
     pub fn on_one_connection(mut self) -> ExchangeFault {
         self.one_connection = true;
         self
@@ -203,7 +200,6 @@ pub(super) fn has_label(wanted: Option<&str>, label: Option<&str>) -> bool {
 
 /// The exchanges that a trigger counts.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Calls {
     /// The group or the instance that calls.
     pub client: String,
@@ -215,13 +211,11 @@ pub struct Calls {
 
 impl Calls {
     /// See the fields.
-    #[must_use]
     pub fn new(client: String, server: String, label: Option<String>) -> Calls {
         Calls { client, server, label }
     }
 
     /// Whether an exchange between two instances is one of these.
-    #[must_use]
     pub fn include(&self, client: &str, server: &str, label: Option<&str>) -> bool {
         let names = |wanted: &str, instance: &str| wanted == instance || wanted == group_of(instance);
         names(&self.client, client) && names(&self.server, server) && has_label(self.label.as_deref(), label)

@@ -24,7 +24,6 @@ pub const ENTRY: Entry = Entry {
 
 section! {
     /// Rejects the HTTP requests that one program sends to another.
-    #[non_exhaustive]
     pub struct HttpError is SECTION {
         name: "faults.http_error",
         meaning: "in virtual time, answers one program's HTTP requests to another with an error and closes the \
@@ -45,13 +44,11 @@ section! {
 
 impl HttpError {
     /// See the fields.
-    #[must_use]
     pub fn new(ends: Ends, label: Option<String>, status: u16) -> HttpError {
         HttpError { ends, label, status }
     }
 
     /// Whether a label is that of an HTTP request: a method and a path.
-    #[must_use]
     pub fn applies_to(label: &str) -> bool {
         label.contains(" /")
     }

@@ -2,11 +2,12 @@
 
 use core::time::Duration;
 
+use reports::units::show_duration;
+
 use super::kind_keys::{kind, weight};
 use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, below, lasting};
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
-use crate::units::show_duration;
 
 /// See [`LoadBalancer`].
 pub const ENTRY: Entry = Entry {

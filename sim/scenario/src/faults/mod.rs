@@ -78,10 +78,10 @@ use core::ops::Deref;
 use core::time::Duration;
 use std::sync::Arc;
 
-use crate::history::Effect;
+use sim_events::history::Effect;
+
 use crate::toml_file::keys::Key;
 use crate::toml_file::reader::Value;
-
 pub use api::APIS;
 pub use draw::{Draw, below};
 pub use ends::Ends;
@@ -199,7 +199,6 @@ pub trait FaultKind: Same + Debug + Send + Sync {
     }
 
     /// Whether it takes no time and changes nothing for good, so that it cannot harm clients much later.
-    #[doc(hidden)]
     fn is_over_at_once(&self) -> bool {
         false
     }
@@ -289,7 +288,6 @@ pub struct Fault(Arc<dyn FaultKind>);
 
 impl Fault {
     /// The fault, if it is of this kind.
-    #[must_use]
     pub fn of_kind<K: FaultKind + 'static>(&self) -> Option<&K> {
         let kind: &dyn Any = self.0.as_any();
         kind.downcast_ref()
@@ -355,7 +353,6 @@ pub struct PlannedFault {
 
 impl PlannedFault {
     /// Everything that makes it impossible in these surroundings.
-    #[must_use]
     pub fn objections(&self, scenario: &Surroundings) -> Vec<Objection> {
         let targets = self.fault.targets();
         let external = Target::Client(target::EXTERNAL.to_owned());

@@ -7,7 +7,6 @@ use broker_core::types::Offset;
 
 /// The target of a reset in each partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum NewOffset {
     /// The log start offset.
     Earliest,
@@ -24,7 +23,6 @@ pub enum NewOffset {
 impl NewOffset {
     /// The offset to commit in a partition that has the offsets `log`. For [`NewOffset::Ago`], those are only the offsets
     /// since that time. `None` if there is no committed offset to shift.
-    #[must_use]
     pub fn resolve(self, log: Range<Offset>, committed: Option<Offset>) -> Option<Offset> {
         let wanted = match self {
             NewOffset::Earliest | NewOffset::Ago(_) => log.start,

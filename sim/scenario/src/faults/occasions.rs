@@ -112,7 +112,6 @@ fn none_or<T>(value: Option<Option<T>>) -> Option<Option<T>> {
 
 impl PlannedFault {
     /// A fault that comes once, at its time. Without `until` it lasts until the heal at the end of the safety phase.
-    #[must_use]
     pub fn once(at: Duration, until: Option<Duration>, fault: Fault) -> PlannedFault {
         PlannedFault {
             at,
@@ -123,7 +122,6 @@ impl PlannedFault {
     }
 
     /// The fault once for each time that it comes, until the scenario's `end`.
-    #[must_use]
     pub fn each(&self, end: Duration) -> Vec<PlannedFault> {
         let Occasions {
             when,

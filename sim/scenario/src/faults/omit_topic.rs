@@ -3,13 +3,13 @@
 use core::time::Duration;
 
 use broker_core::protocol::{ErrorCode, Response};
+use sim_events::history::Effect;
 
 use super::kind_keys::{kind, weight};
 use super::lasting::filtering;
 use super::{
     Applied, Drawn, Entry, Fate, FaultKind, Filter, Node, Objection, Passing, Primitives, Surroundings, Target, Victims,
 };
-use crate::history::Effect;
 use crate::toml_file::keys::Type;
 use crate::toml_file::section::section;
 

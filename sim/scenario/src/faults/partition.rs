@@ -1,9 +1,10 @@
 //! `partition`: groups of nodes cannot reach each other.
 
+use sim_events::history::Effect;
+
 use super::kind_keys::{kind, weight};
 use super::lasting::Cut;
 use super::{Applied, Draw, Drawn, Entry, Fault, FaultKind, Node, Primitives, Surroundings, Target, Victims, target};
-use crate::history::Effect;
 use crate::toml_file::keys::Type::{self, NonEmpty};
 use crate::toml_file::reader::Value;
 use crate::toml_file::writer::list;

@@ -276,7 +276,6 @@ pub trait Filter {
 
 /// Bytes that one program is about to send to another, or the end of their stream. No fault holds them yet.
 #[derive(Default)]
-#[non_exhaustive]
 pub struct PassingBytes<'a> {
     /// The sender.
     pub from: Node,

@@ -75,7 +75,6 @@ pub struct SetQuota {
 
 impl SetQuota {
     /// The default quota of every client id, in bytes per second.
-    #[must_use]
     pub fn for_each_client(kind: QuotaKind, rate: u64) -> SetQuota {
         SetQuota {
             user: None,

@@ -112,7 +112,6 @@ pub struct Reassign {
 
 /// What moves where. An empty list of `brokers` stands for all.
 #[derive(Clone, PartialEq, Debug)]
-#[allow(missing_docs)] // the keys of the table
 pub enum Plan {
     Spread {
         topic: String,

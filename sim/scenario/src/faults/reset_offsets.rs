@@ -2,14 +2,16 @@
 
 use core::time::Duration;
 
+use reports::units::show_duration;
+
 use super::kind_keys::{kind, weight};
 use super::new_offset::NewOffset;
 use super::scope::{PARTITION, Scope};
 use super::{Applied, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims};
-use crate::toml_file::keys::{Default::*, Rule, Section, Type, key, optional};
+use crate::toml_file::keys::Default::*;
+use crate::toml_file::keys::{Rule, Section, Type, key, optional};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{Written, duration, text};
-use crate::units::show_duration;
 
 /// See [`ResetOffsets`].
 pub const ENTRY: Entry = Entry {
@@ -83,7 +85,6 @@ const SECTION: Section = Section {
 
 /// Commits other offsets for a group that has no members.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct ResetOffsets {
     /// The group.
     pub group: String,

@@ -2,12 +2,13 @@
 
 use core::time::Duration;
 
+use sim_events::history::Effect;
+
 use super::acl_keys::{ACL, AclEntry};
 use super::kind_keys::{kind, weight};
 use super::{
     Applied, Draw, Drawn, Entry, Fault, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting,
 };
-use crate::history::Effect;
 use crate::toml_file::keys::{Section, Type};
 
 /// See [`RevokeAcl`].

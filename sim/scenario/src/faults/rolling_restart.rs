@@ -2,14 +2,16 @@
 
 use core::time::Duration;
 
+use reports::units::show_duration;
+
 use super::kind_keys::kind;
 use super::stop::Stop;
 use super::stop_in_sync::StopInSync;
 use super::{Applied, Entry, Fault, FaultKind, Objection, PlannedFault, Primitives, Surroundings, Target};
-use crate::toml_file::keys::{Default::*, Rule, Section, Type, key};
+use crate::toml_file::keys::Default::*;
+use crate::toml_file::keys::{Rule, Section, Type, key};
 use crate::toml_file::reader::{self, Table};
 use crate::toml_file::writer::{duration, text};
-use crate::units::show_duration;
 
 /// See [`RollingRestart`].
 pub const ENTRY: Entry = Entry {

@@ -14,7 +14,6 @@ pub(super) const PARTITION: Key = key(
 
 /// Some partitions of a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Scope {
     /// Those of all topics.
     All,
@@ -26,7 +25,6 @@ pub enum Scope {
 
 impl Scope {
     /// Whether it has this partition.
-    #[must_use]
     pub fn contains(&self, topic: &str, partition: i32) -> bool {
         match self {
             Scope::All => true,

@@ -19,7 +19,6 @@ pub const ENTRY: Entry = Entry {
 
 section! {
     /// Widens the windows of a program's races, which otherwise last no virtual time.
-    #[non_exhaustive]
     pub struct Stall is SECTION {
         name: "faults.stall",
         meaning: "in virtual time, holds single threads of a real program before some of their system calls, while its \
@@ -39,7 +38,6 @@ impl Stall {
     pub const LONGEST: Duration = Duration::from_millis(200);
 
     /// See the fields.
-    #[must_use]
     pub fn new(target: Target, longest: Duration) -> Stall {
         Stall { target, longest }
     }

@@ -30,12 +30,10 @@ pub const ENTRY: Entry = Entry {
 
 /// Appends, syncs and reads from the disk wait until the fault ends.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct StallAppends(pub Target);
 
 impl StallAppends {
     /// The fault for these nodes.
-    #[must_use]
     pub fn new(target: Target) -> StallAppends {
         StallAppends(target)
     }

@@ -27,12 +27,10 @@ pub const ENTRY: Entry = Entry {
 
 /// Unlike a `hold`, it does not block the lookups that precede a restore on the same connections.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct StallFetches(pub Target);
 
 impl StallFetches {
     /// Stalls the fetches of these clients.
-    #[must_use]
     pub fn new(clients: Target) -> StallFetches {
         StallFetches(clients)
     }

@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
+use sim_events::history::Effect;
+
 use super::kind_keys::{kind, weight};
 use super::{Applied, Drawn, Entry, FaultKind, Objection, Primitives, Surroundings, Target, Victims, lasting, target};
-use crate::history::Effect;
 use crate::toml_file::keys::Type;
 
 /// See [`StuckPoll`].

@@ -116,7 +116,6 @@ impl Objection {
     }
 
     /// What is wrong with the name at this key, if something is.
-    #[must_use]
     pub fn of(path: impl Into<String>, result: Result<(), Wrong>) -> Vec<Objection> {
         let wrong = result.err().map(|(message, hint)| Objection::new(path, message, hint));
         wrong.into_iter().collect()
@@ -125,7 +124,6 @@ impl Objection {
 
 impl Surroundings {
     /// How many brokers and controllers there are.
-    #[must_use]
     pub fn servers(&self) -> u32 {
         self.brokers + self.controllers
     }
@@ -141,7 +139,6 @@ impl Surroundings {
     }
 
     /// The topic of this name.
-    #[must_use]
     pub fn topic(&self, name: &str) -> Option<&TopicShape> {
         self.topics.iter().find(|topic| topic.name == name)
     }
@@ -159,9 +156,6 @@ impl Surroundings {
     // ---- names that must exist
 
     /// Whether there is such a topic, or a real client may create it.
-    ///
-    /// # Errors
-    /// What is wrong with the name, and the way out. The others likewise.
     pub fn topic_exists(&self, name: &str) -> Result<(), Wrong> {
         match self.has_real_clients && !name.starts_with("__") {
             true => valid_topic_name(name),
@@ -170,9 +164,6 @@ impl Surroundings {
     }
 
     /// Whether the scenario declares such a topic.
-    ///
-    /// # Errors
-    /// If it does not.
     pub fn topic_is_declared(&self, name: &str) -> Result<(), Wrong> {
         if self.topic(name).is_some() {
             return Ok(());
@@ -200,9 +191,6 @@ impl Surroundings {
     }
 
     /// Whether there is such a service.
-    ///
-    /// # Errors
-    /// If there is none.
     pub fn service_exists(&self, name: &str) -> Result<(), Wrong> {
         if self.services.iter().any(|service| service == name) {
             return Ok(());
@@ -223,9 +211,6 @@ impl Surroundings {
     }
 
     /// Whether there is such a consumer group. Programs of a user and real clients may be in any.
-    ///
-    /// # Errors
-    /// If there is none.
     pub fn group_exists(&self, name: &str) -> Result<(), Wrong> {
         if self.has_real_clients || !self.own.is_empty() || self.groups.iter().any(|group| group == name) {
             return Ok(());
@@ -257,9 +242,6 @@ impl Surroundings {
     }
 
     /// Whether there are workers, or programs of a user, of this name.
-    ///
-    /// # Errors
-    /// If there are none.
     pub fn workers_exist(&self, name: &str) -> Result<(), Wrong> {
         if self.stoppable().any(|programs| programs.name == name) {
             return Ok(());
@@ -270,9 +252,6 @@ impl Surroundings {
     }
 
     /// Whether a target is a program whose code is a worker's.
-    ///
-    /// # Errors
-    /// If it is none.
     pub fn is_worker(&self, target: &Target) -> Result<(), Wrong> {
         let is_one = target.each().iter().all(|target| match target {
             Target::Client(name) => {
@@ -291,9 +270,6 @@ impl Surroundings {
     }
 
     /// Whether Trial simulates the target's process. `why` a real one will not do and what to use `instead` go into the error.
-    ///
-    /// # Errors
-    /// If it is an instance of `[[programs]]`.
     pub fn is_simulated(&self, target: &Target, why: &str, instead: &str) -> Result<(), Wrong> {
         let is_real = |target: &&Target| match target {
             Target::Client(name) => {
@@ -309,9 +285,6 @@ impl Surroundings {
     }
 
     /// Whether a target has a disk with Kafka's logs.
-    ///
-    /// # Errors
-    /// If it has none.
     pub fn has_disk(&self, target: &Target) -> Result<(), Wrong> {
         let mut each = target.each().iter();
         match each.find(|target| target.is_client()) {
@@ -349,9 +322,6 @@ impl Surroundings {
 
     /// Whether the metadata quorum keeps a majority if these targets vote no more. Who is known only when a fault begins is
     /// not counted.
-    ///
-    /// # Errors
-    /// If it does not.
     pub fn spares_votes_of(&self, target: &Target) -> Result<(), Wrong> {
         let votes = |target: &Target| match target {
             Target::Broker(id) => u32::from(self.is_voter(*id)),
@@ -375,9 +345,6 @@ impl Surroundings {
     }
 
     /// Whether a target can exist.
-    ///
-    /// # Errors
-    /// If it cannot.
     pub fn target_exists(&self, target: &Target) -> Result<(), Wrong> {
         match target {
             Target::Broker(id) if !self.broker_ids.contains(id) => {
@@ -465,7 +432,6 @@ impl Surroundings {
     // ---- what has no effect
 
     /// Why a follower can never be found.
-    #[must_use]
     pub fn too_few_replicas(&self, target: &Target) -> Option<String> {
         let (name, followers) = match target {
             Target::FollowerOf(name, _) => (name, 1),
@@ -485,9 +451,6 @@ impl Surroundings {
 }
 
 /// Whether a client may create a topic with this name.
-///
-/// # Errors
-/// If Kafka refuses the name, or reserves it.
 pub fn valid_topic_name(name: &str) -> Result<(), Wrong> {
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let message = if name.is_empty() || name.len() > 249 || name == "." || name == ".." || !name.chars().all(legal) {

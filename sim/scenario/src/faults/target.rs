@@ -82,7 +82,6 @@ impl fmt::Display for Target {
 
 impl Target {
     /// The targets of a list, or the target itself.
-    #[must_use]
     pub fn each(&self) -> &[Target] {
         match self {
             Target::Several(targets) => targets,
@@ -95,8 +94,6 @@ impl Target {
     }
 
     /// Whether it is the program with this name and number, or all programs of its name.
-    #[doc(hidden)]
-    #[must_use]
     pub fn names_program(&self, instance: &str) -> bool {
         let Target::Client(name) = self else { return false };
         name == instance || name.strip_suffix('*').is_some_and(|group| instance.starts_with(group))
@@ -207,7 +204,6 @@ fn read_text(value: &Value<'_>) -> Option<Target> {
 }
 
 /// Reads a target as [`Target`]'s `Display` writes it; articles may be left out.
-#[must_use]
 pub fn parse(text: &str) -> Option<Target> {
     let mut words: Vec<&str> = Vec::new();
     let mut rest = text.trim_start();
@@ -281,7 +277,6 @@ fn parse_one(words: &[&str]) -> Option<Target> {
 }
 
 /// A regular expression (ECMA-262) of what [`parse`] reads.
-#[must_use]
 pub fn pattern() -> String {
     const NUMBER: &str = r"\+?0*[1-9][0-9]*";
     const PLACE: &str = r"\S*/\+?[0-9]+";

@@ -37,7 +37,6 @@ const SIDES: &[&str] = &["both", "leader", "follower"];
 
 section! {
     /// Sets the replication throttles of a topic.
-    #[non_exhaustive]
     pub struct ThrottleReplication is SECTION {
         name: "faults.throttle_replication",
         meaning: "throttles all replicas of a topic, and sets the brokers' throttled rate as a cluster default. When it ends, \

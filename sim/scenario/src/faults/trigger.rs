@@ -187,7 +187,6 @@ impl fmt::Display for Trigger {
 
 impl Trigger {
     /// Reads a trigger as its `Display` writes it.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Trigger> {
         let (call, bound) = text.rsplit_once(">=")?;
         let (name, of) = call.trim().strip_suffix(')')?.split_once('(')?;
@@ -256,9 +255,6 @@ impl Trigger {
     }
 
     /// Whether there is what is counted.
-    ///
-    /// # Errors
-    /// What is wrong with the name, and the way out.
     pub fn can_happen(&self, scenario: &Surroundings) -> Result<(), Wrong> {
         match &self.counted {
             Counted::HighWatermark(topic, partition)

@@ -14,9 +14,6 @@ pub(crate) fn distinct_zones(zones: &[String]) -> Vec<&String> {
 
 impl Surroundings {
     /// Whether the cluster has such a zone.
-    ///
-    /// # Errors
-    /// If it has none.
     pub fn zone_exists(&self, name: &str) -> Result<(), Wrong> {
         if self.zones.iter().any(|zone| zone == name) {
             return Ok(());
@@ -54,7 +51,6 @@ impl Surroundings {
     }
 
     /// [`FaultKind::affects`](super::FaultKind::affects), with a zone counted as all of its servers.
-    #[must_use]
     pub fn affected_by(&self, fault: &Fault, everybody: u32) -> (u32, Vec<Target>) {
         let (count, known) = fault.affects(everybody);
         let servers = self.without_zones(&known);
@@ -64,7 +60,6 @@ impl Surroundings {
 
 impl Draw<'_> {
     /// A zone whose servers are all free, if there is room for them.
-    #[must_use]
     pub fn zone(&self) -> Option<Target> {
         let fits = |zone: &&String| {
             let servers = self.scenario.servers_in(zone);

@@ -15,7 +15,6 @@ use draws::{Draws, Occupied};
 
 /// Everything that the environment will do in the trial of this seed, in order of time: the scenario's fixed faults and
 /// those of the nemesis.
-#[must_use]
 pub fn plan(scenario: &Scenario, seed: u64) -> FaultPlan {
     let mut plan = FaultPlan::from_iter(fixed(scenario).into_iter().map(|(_, planned)| planned));
     if let Some(spec) = &scenario.nemesis {
@@ -27,8 +26,6 @@ pub fn plan(scenario: &Scenario, seed: u64) -> FaultPlan {
 }
 
 /// The faults of a plan that `[[faults]]` asks for, in its order. Each has the index of its entry.
-#[doc(hidden)]
-#[must_use]
 pub fn fixed(scenario: &Scenario) -> Vec<(usize, PlannedFault)> {
     let surroundings = surroundings(scenario);
     let mut fixed = Vec::new();

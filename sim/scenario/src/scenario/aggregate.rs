@@ -8,7 +8,6 @@ use crate::toml_file::writer::text;
 
 section! {
     /// A value that is computed from all inputs with one key.
-    #[non_exhaustive]
     pub struct Aggregate is AGGREGATE {
         name: "pipelines.aggregate",
         meaning: "a value that the service computes for each key, where `match` gives the key. The key's last output \
@@ -29,7 +28,6 @@ section! {
 
 /// What is computed from the inputs of a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub enum Aggregation {
     /// Their number.
     #[default]
@@ -42,7 +40,6 @@ pub enum Aggregation {
 
 impl Aggregation {
     /// Its name in a scenario file.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Aggregation::Count => "count",

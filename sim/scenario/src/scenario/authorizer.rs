@@ -12,7 +12,6 @@ use crate::toml_file::writer::texts;
 
 section! {
     /// Who may do what.
-    #[non_exhaustive]
     pub struct Authorization is AUTHORIZER {
         name: "authorizer",
         meaning: "Kafka's standard authorizer, which refuses every request that no ACL allows",
@@ -30,8 +29,6 @@ section! {
 
 impl Authorization {
     /// An authorizer that refuses nothing until it gets ACLs.
-    #[doc(hidden)]
-    #[must_use]
     pub fn permissive(super_users: Vec<String>) -> Authorization {
         Authorization {
             super_users,
@@ -41,8 +38,6 @@ impl Authorization {
     }
 
     /// The user of a node that does not log in by itself. `node` is a name such as `billing/2 producer` or `broker 1`.
-    #[doc(hidden)]
-    #[must_use]
     pub fn user_of(node: &str) -> &str {
         match node.split_once('/') {
             Some((program, _)) => program,
@@ -54,8 +49,6 @@ impl Authorization {
 
 impl Scenario {
     /// The authorizer of its brokers and controllers.
-    #[doc(hidden)]
-    #[must_use]
     pub fn node_authorizer(&self) -> Option<Authorizer> {
         let settings = self.authorizer.as_ref()?;
         let mut authorizer = Authorizer::default();
@@ -67,7 +60,6 @@ impl Scenario {
     }
 
     /// The ACLs that exist when the load begins.
-    #[must_use]
     pub fn acls(&self) -> Vec<Acl> {
         let entries = self.authorizer.iter().flat_map(|authorizer| &authorizer.acls);
         entries.flat_map(AclEntry::acls).collect()

@@ -13,7 +13,6 @@ const APACHE_KAFKA: &str = "apache-kafka";
 
 section! {
     /// How the number of workers follows their group's lag.
-    #[non_exhaustive]
     pub struct Autoscale is AUTOSCALE {
         name: "workers.autoscale",
         meaning: "the settings of a KEDA `ScaledObject`",
@@ -66,7 +65,6 @@ section! {
 
 section! {
     /// How fast Kubernetes changes the number of workers in one direction.
-    #[non_exhaustive]
     pub struct ScalingRules is SCALE_UP {
         name: "workers.autoscale.scaleUp",
         meaning: "limits on scaling",
@@ -99,7 +97,6 @@ const SCALE_DOWN: Section = Section {
 
 section! {
     /// The largest change in a period.
-    #[non_exhaustive]
     pub struct ScalingPolicy is POLICY {
         name: "workers.autoscale.scaleUp.policies",
         meaning: "a rate of scaling",
@@ -134,13 +131,11 @@ impl Autoscale {
     }
 
     /// Whether it counts the lag of every topic in the cluster. Such a trigger fails while its group has no member.
-    #[must_use]
     pub fn reads_every_topic(&self) -> bool {
         self.is_apache_kafka() && self.topic.is_none()
     }
 
     /// The time from the request to stop until the kill.
-    #[must_use]
     pub fn grace_period(&self) -> Duration {
         Duration::from_secs(self.grace_seconds.into())
     }

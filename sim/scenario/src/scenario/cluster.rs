@@ -94,7 +94,6 @@ impl Cluster {
     }
 
     /// Whether the file gives other aliases than the default.
-    #[must_use]
     pub fn has_custom_aliases(&self) -> bool {
         self.aliases != DEFAULT_BROKER_ALIASES
             || !self.registry_aliases.is_empty()
@@ -102,27 +101,23 @@ impl Cluster {
     }
 
     /// The zone of the broker with this id.
-    #[must_use]
     pub fn zone_of(&self, broker: u32) -> Option<&str> {
         let index = self.index_of(broker)?;
         Some(&self.zones[index.checked_rem(self.zones.len())?])
     }
 
     /// The `zones`, each once. Dedicated controllers take these in turn.
-    #[must_use]
     pub fn distinct_zones(&self) -> Vec<&String> {
         distinct_zones(&self.zones)
     }
 
     /// The `broker.rack` of the broker with this id.
-    #[must_use]
     pub fn rack_of(&self, broker: u32) -> Option<&str> {
         let zone = self.zone_of(broker).filter(|_| self.is_rack_aware);
         zone.or(self.config.broker_rack.as_deref())
     }
 
     /// The mean one-way latency of the slowest links.
-    #[must_use]
     pub fn farthest_latency(&self) -> Duration {
         match self.zones.len() {
             0 | 1 => self.network.latency_mean,
@@ -190,7 +185,6 @@ pub(super) fn read_broker_ids(value: &Value<'_>) -> Option<Vec<u32>> {
 
 impl Cluster {
     /// How many brokers there can be. The spare ones come last.
-    #[must_use]
     pub fn all_brokers(&self) -> u32 {
         self.brokers + self.spare_brokers
     }

@@ -6,7 +6,6 @@ use crate::toml_file::reader::Value;
 
 /// Where a container image is. Paths are relative to the programs' folder.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum ImageName {
     /// An image of the user's docker or podman.
     Engine(String),
@@ -26,9 +25,6 @@ impl ImageName {
     pub(super) const HINT: &str = "write `\"postgres:16\"`, `\"oci:FOLDER:TAG\"` or `\"docker-archive:FILE\"`";
 
     /// Reads the value of `image`.
-    ///
-    /// # Errors
-    /// With what is wrong.
     pub fn parse(text: &str) -> Result<ImageName, String> {
         for transport in Self::TRANSPORTS {
             if let Some(rest) = text.strip_prefix(transport).and_then(|rest| rest.strip_prefix(':')) {
@@ -66,7 +62,6 @@ impl fmt::Display for ImageName {
 
 /// A volume or a bind mount.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Volume {
     /// What is mounted.
     pub source: VolumeSource,
@@ -78,7 +73,6 @@ pub struct Volume {
 
 /// What a [`Volume`] mounts.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum VolumeSource {
     /// A volume that each instance has to itself.
     Anonymous,
@@ -92,9 +86,6 @@ impl Volume {
     pub(super) const HINT: &str = "write `\"/data\"`, `\"NAME:/data\"` or `\"./FILE:/etc/app.conf:ro\"`";
 
     /// Reads an item of `volumes`.
-    ///
-    /// # Errors
-    /// With what is wrong.
     pub fn parse(text: &str) -> Result<Volume, String> {
         let writable = text.strip_suffix(":rw").unwrap_or(text);
         let read_only = text.strip_suffix(":ro");

@@ -43,7 +43,6 @@ pub struct Cost {
 }
 
 /// The cost of one trial.
-#[must_use]
 pub fn estimate(scenario: &Scenario) -> Cost {
     let counts = counts(scenario);
     let slowdown = (partitions(&scenario.topics) as f64 / CACHED_PARTITIONS).clamp(1.0, MAX_SLOWDOWN);
@@ -59,8 +58,6 @@ pub(super) const FEWER_COMMITS: &str =
     "workers commit all their partitions after each poll; set `commit = \"auto\"`, or use fewer partitions";
 
 /// Why a trial has probably exceeded `limits.memory`, if that is not the producers' records.
-#[doc(hidden)]
-#[must_use]
 pub fn memory_hint(scenario: &Scenario) -> Option<&'static str> {
     (2.0 * counts(scenario).bytes_of_commits() > scenario.limits.memory as f64).then_some(FEWER_COMMITS)
 }

@@ -6,7 +6,6 @@ use crate::toml_file::writer::text;
 
 section! {
     /// A database server.
-    #[non_exhaustive]
     pub struct Database is DATABASE {
         name: "programs.database",
         meaning: "an installed database server, which starts each trial on fresh state",
@@ -26,7 +25,6 @@ section! {
 
 impl Database {
     /// An empty server on its usual port.
-    #[must_use]
     pub fn new(kind: DatabaseKind) -> Database {
         Database {
             kind,
@@ -45,7 +43,6 @@ impl Database {
     }
 
     /// The value of the `database` key.
-    #[must_use]
     pub fn to_toml(&self) -> String {
         if *self == Database::new(self.kind) {
             text(self.kind.word())
@@ -57,7 +54,6 @@ impl Database {
 
 /// The servers that Trial can start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub enum DatabaseKind {
     /// A server of `postgresql`.
     #[default]
@@ -76,13 +72,11 @@ impl DatabaseKind {
     pub(super) const WORDS: [&str; 4] = ["postgresql", "mysql", "redis", "mongodb"];
 
     /// The kind's name in a scenario file.
-    #[must_use]
     pub fn word(self) -> &'static str {
         Self::WORDS[self as usize]
     }
 
     /// The server's usual port.
-    #[must_use]
     pub fn port(self) -> u16 {
         match self {
             Self::Postgresql => 5432,
@@ -93,7 +87,6 @@ impl DatabaseKind {
     }
 
     /// The kind that a product's name stands for, as in an image, a host name or the scheme of a URL.
-    #[must_use]
     pub fn of_product(name: &str) -> Option<DatabaseKind> {
         match name {
             "postgres" | "postgresql" | "postgis" | "pgvector" | "timescaledb" => Some(Self::Postgresql),
@@ -105,7 +98,6 @@ impl DatabaseKind {
     }
 
     /// What the server prints once it accepts connections.
-    #[must_use]
     pub fn ready_line(self) -> &'static str {
         match self {
             Self::Postgresql => "ready to accept connections",

@@ -46,7 +46,6 @@ wipe = \"broker 2\"
 
 /// The line, or the lines of a list, in which the key `key` of the table `section` stands; the top level is an empty name,
 /// and `producers.keys` the inline table behind `keys` of a producer.
-#[must_use]
 pub fn of(section: &str, key: &str) -> Option<String> {
     let path = format!("{section}.{key}");
     let headers = [format!("[{}]", path.trim_start_matches('.')), format!("[[{key}]]")];
@@ -75,7 +74,6 @@ pub fn of(section: &str, key: &str) -> Option<String> {
 
 /// The first table `section` with its header and its keys; of a table in one line, that line; of the table of a fault, a
 /// whole fault with it. The top level is an empty name, of which this is a small file.
-#[must_use]
 pub fn table(section: &str) -> Option<String> {
     if section.is_empty() {
         return Some(SMALL.to_owned());
@@ -94,7 +92,6 @@ pub fn table(section: &str) -> Option<String> {
 }
 
 /// The first fault of this kind, whole.
-#[must_use]
 pub fn fault(kind: &str) -> Option<String> {
     let own = format!("{kind} = ");
     blocks().find(|block| block.starts_with("[[faults]]") && block.lines().any(|line| line.starts_with(&own)))

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use reports::account::Count;
+use sim_events::checks::{Check, Weakness};
 
 use super::Scenario;
 use crate::nearest::{did_you_mean, nearest};
@@ -13,7 +14,6 @@ use crate::toml_file::keys::Default::Required;
 use crate::toml_file::keys::{Section, Type, key};
 use crate::toml_file::reader::{Named, Table, Value};
 use crate::toml_file::writer::{inline, list, text, texts};
-use crate::verdict::{Check, Weakness};
 
 /// What must come out of every trial of the scenario.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -34,7 +34,6 @@ pub type CountBounds = BTreeMap<Count, u64>;
 
 impl Expectation {
     /// The keys of the counts and the ids of the checks that must show.
-    #[must_use]
     pub fn names(&self) -> &[String] {
         match self {
             Expectation::Pass => &[],
@@ -53,7 +52,6 @@ impl Expectation {
 
 impl Scenario {
     /// Adds a check to `forbid`, unless the file says what to make of it or of its count. Returns whether it did.
-    #[doc(hidden)]
     pub fn forbid_unless_named(&mut self, check: Check) -> bool {
         let bounded = self.at_most.keys().chain(self.at_least.keys()).map(|check| check.id());
         let counts = self
@@ -332,7 +330,6 @@ fn required_hint(name: &str) -> String {
 }
 
 /// The way out when no check has this name.
-#[must_use]
 pub fn check_hint(name: &str) -> String {
     if Weakness::from_name(name).is_some() {
         return "that is a weakness of Kafka, which only `allow` takes: name the check that reports it".to_owned();
@@ -341,14 +338,12 @@ pub fn check_hint(name: &str) -> String {
 }
 
 /// How `allow` stores the name of a check, or of a weakness of Kafka.
-#[must_use]
 pub fn allowed_id(name: &str) -> Option<&'static str> {
     let weakness = || Weakness::from_name(name).map(Weakness::name);
     Check::from_name(name).map(Check::id).or_else(weakness)
 }
 
 /// The way out when `allow` has a name of neither.
-#[must_use]
 pub fn allow_hint(name: &str) -> String {
     if Count::from_name(name).is_some() {
         return "that is a count, which fails a trial only if `forbid` or `at_most` names it".to_owned();

@@ -59,7 +59,6 @@ impl Filter {
     }
 
     /// Whether an input with this part has a result.
-    #[must_use]
     pub fn accepts(&self, part: &[u8]) -> bool {
         let is_among = |values: &[String]| values.iter().any(|value| value.as_bytes() == part);
         let number = str::from_utf8(part).ok().and_then(|text| text.parse::<f64>().ok());

@@ -37,7 +37,6 @@ fn write_config(config: &Properties) -> String {
 
 impl GroupSettings {
     /// The configs as the changes of an IncrementalAlterConfigs request.
-    #[must_use]
     pub fn changes(&self) -> Vec<(String, ConfigChange)> {
         let set = |(key, text): &(String, String)| (key.clone(), ConfigChange::Set(text.clone()));
         self.config.iter().map(set).collect()
@@ -52,7 +51,6 @@ impl GroupSettings {
 impl Scenario {
     /// The group configs that a trial sets. A share group that starts with the trial begins at the first record, as an
     /// existing group would, unless the file says otherwise.
-    #[must_use]
     pub fn group_configs(&self) -> Vec<GroupSettings> {
         let mut groups = self.groups.clone();
         let sharing = self.workers.iter().filter(|workers| workers.is_share());

@@ -84,7 +84,6 @@ section! {
 
 impl Hardware {
     /// The size of the page cache. By default, Linux lets a fifth of the available memory be dirty.
-    #[must_use]
     pub fn page_cache_bytes(&self) -> u64 {
         let implied = self.dirty_limit.map(|limit| limit.saturating_mul(5));
         self.page_cache.or(implied).unwrap_or(0)

@@ -25,9 +25,6 @@ const FORMS: &str = "write `kill leader of orders/0 for 5s`, or the keys of a `[
 ///
 /// `text` is either the keys of one `[[faults]]` table, on separate lines or separated by commas, or `KIND TARGET [for
 /// DURATION]`. It may name topics and groups that the scenario does not declare, since real clients create them.
-///
-/// # Errors
-/// What is wrong and the way out, as one line.
 pub fn parse_fault(scenario: &Scenario, text: &str) -> Result<FaultPlan, String> {
     if text.len() > MAX_LENGTH {
         return Err(format!("a fault has at most {MAX_LENGTH} bytes; send one at a time"));

@@ -6,7 +6,6 @@ use crate::toml_file::section::{section, value};
 
 section! {
     /// A user-defined check of a trial with real programs.
-    #[non_exhaustive]
     pub struct Invariant is INVARIANT {
         name: "invariants",
         meaning: "a command that judges a trial once its programs have caught up; only `--exec` runs it",
@@ -25,7 +24,6 @@ section! {
 
 impl Invariant {
     /// Whether it gets the records of a topic.
-    #[must_use]
     pub fn reads(&self, topic: &str) -> bool {
         self.topics.is_empty() || self.topics.iter().any(|name| name == topic)
     }

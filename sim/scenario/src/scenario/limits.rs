@@ -24,8 +24,6 @@ pub(super) fn partitions(topics: &[Topic]) -> u64 {
 
 impl Scenario {
     /// `log.tail.cache.bytes` as the brokers get it. With the default, thousands of logs would never drop a batch.
-    #[doc(hidden)]
-    #[must_use]
     pub fn tail_cache_bytes(&self) -> u64 {
         let configured = self.cluster.config.log_tail_cache_bytes;
         let is_default = configured == BrokerConfig::default().log_tail_cache_bytes;
@@ -72,8 +70,6 @@ section! {
 
 impl Limits {
     /// The default of `events`, given the duration and the settle time together.
-    #[doc(hidden)]
-    #[must_use]
     pub fn default_events(planned: Duration) -> u64 {
         MIN_EVENTS.max(planned.as_secs().saturating_mul(EVENTS_PER_SECOND))
     }

@@ -178,7 +178,6 @@ impl Listed {
     }
 
     /// The value of `source` or `sink`.
-    #[must_use]
     pub fn to_toml(&self) -> String {
         let names = |names: &[String]| match names {
             [only] => quoted(only),

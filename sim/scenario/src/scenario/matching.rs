@@ -29,13 +29,11 @@ pub enum Match {
 
 impl Match {
     /// Whether ids are searched for, rather than read from their place.
-    #[must_use]
     pub fn is_search(&self) -> bool {
         matches!(self, Match::Contains(_))
     }
 
     /// The same without `contains`. That alone gives the value.
-    #[must_use]
     pub fn part(&self) -> &Match {
         match self {
             Match::Contains(part) => part.as_deref().unwrap_or(&Match::Value),

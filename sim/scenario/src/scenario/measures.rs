@@ -3,12 +3,13 @@
 use core::fmt::{self, Write as _};
 use core::time::Duration;
 
+use reports::units::show_duration;
+
 use crate::faults::id::Phrase;
 use crate::nearest::nearest;
 use crate::toml_file::keys::{Default, Rule, Section, Type, key};
 use crate::toml_file::reader::{Table, Value};
 use crate::toml_file::writer::{Written, quoted};
-use crate::units::show_duration;
 
 /// `[[measures]]`
 pub const MEASURE: Section = Section {
@@ -103,7 +104,6 @@ pub struct Measure {
 
 /// What can be measured.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[expect(missing_docs, reason = "`Quantity::ALL` says what each is")]
 pub enum Quantity {
     Lag,
     Sent,
@@ -175,7 +175,6 @@ pub enum Whose {
 
 /// A figure that is made of many.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "they are what they are called")]
 pub enum Aggregate {
     Max,
     Min,
@@ -488,25 +487,21 @@ impl Quantity {
     }
 
     /// Its name in a scenario file.
-    #[must_use]
     pub fn name(self) -> &'static str {
         self.row().1
     }
 
     /// Whose it is.
-    #[must_use]
     pub fn whose(self) -> Whose {
         self.row().2
     }
 
     /// How it is read.
-    #[must_use]
     pub fn reading(self) -> Reading {
         self.row().3
     }
 
     /// Whether it is the longest of several times that counts, and 0 if there is none.
-    #[must_use]
     pub fn is_wait(self) -> bool {
         matches!(
             self,
@@ -515,13 +510,11 @@ impl Quantity {
     }
 
     /// Whether its bounds are written as durations.
-    #[must_use]
     pub fn is_duration(self) -> bool {
         self.reading() == Reading::Time || self == Quantity::TimeLag
     }
 
     /// Its unit.
-    #[must_use]
     pub fn unit(self) -> &'static str {
         self.row().4
     }
@@ -543,7 +536,6 @@ impl Aggregate {
     ];
 
     /// Its name in a scenario file.
-    #[must_use]
     pub fn name(self) -> &'static str {
         AGGREGATES[self as usize]
     }
@@ -556,7 +548,6 @@ impl Aggregate {
 impl Measure {
     /// Until when it is measured in a scenario of this duration: while load and faults last, and what is counted or timed
     /// to the end of the trial.
-    #[must_use]
     pub fn end(&self, duration: Duration) -> Duration {
         let end = match self.quantity.reading() {
             // How long a trial takes to settle must not change what its workers cost.
@@ -569,19 +560,16 @@ impl Measure {
     }
 
     /// The key `within`, if it measures [`Quantity::OnTime`].
-    #[must_use]
     pub fn within(&self) -> Option<Duration> {
         self.sustained.filter(|_| self.quantity == Quantity::OnTime)
     }
 
     /// Whether it has a bound. One without is only reported.
-    #[must_use]
     pub fn is_bounded(&self) -> bool {
         self.below.is_some() || self.above.is_some()
     }
 
     /// `below 100`, `below 20 ms`
-    #[must_use]
     pub fn bounds(&self) -> String {
         let shown = if self.quantity.is_duration() {
             reports::numbers::time_in_largest_unit
@@ -599,7 +587,6 @@ impl Measure {
     }
 
     /// `from 90s until 2m`; empty for all the time.
-    #[must_use]
     pub fn window(&self) -> String {
         let mut text = String::new();
         if self.until == Some(self.from) {
@@ -620,7 +607,6 @@ impl Measure {
     }
 
     /// `lag(billing)`
-    #[must_use]
     pub fn that(&self) -> String {
         format!("{}({})", self.quantity.name(), self.of.as_deref().unwrap_or_default())
     }

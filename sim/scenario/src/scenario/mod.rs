@@ -39,7 +39,6 @@ mod node_ids;
 pub mod notes;
 pub mod parse;
 mod pipelines;
-#[doc(hidden)]
 pub mod places;
 pub mod plan_file;
 mod producers;
@@ -110,7 +109,6 @@ pub use envelopes::{Envelope, Envelopes};
 pub use evidence::Evidence;
 pub use expectation::{Bounds, CountBounds, Expectation};
 pub use failure::Failure;
-#[doc(hidden)]
 pub use faults::write as write_fault;
 pub use filter::Filter;
 pub use groups::GroupSettings;
@@ -137,7 +135,6 @@ pub use schemas::RecordSchema;
 pub use security::{ClientAuth, Mechanism, Security, SecurityProtocol, User};
 pub use service::Service;
 pub use share::{OnFailure, ShareMember};
-#[doc(hidden)]
 pub use starts::Start;
 pub use stub::{Stub, StubKind, StubResponse};
 pub use template::{Template, TemplateError};
@@ -206,7 +203,7 @@ section! {
         |value| Some(expectation::allowed(value, &forbid)),
         |names| expectation::write_allowed(names, &accepted),
     ),
-        key("allow", List(&Either(&[Check, Word(crate::verdict::Weakness::NAMES), Table(&expectation::ACCEPTED)])),
+        key("allow", List(&Either(&[Check, Word(sim_events::checks::Weakness::NAMES), Table(&expectation::ACCEPTED)])),
             Value("[]"),
             "checks, or weaknesses of Kafka, whose findings are reported but do not fail a trial: \
              `allow = [\"undelivered-commit\"]`. A table accepts that a requirement is not checked");

@@ -81,7 +81,6 @@ impl Weights {
     }
 
     /// All together.
-    #[must_use]
     pub fn total(&self) -> u64 {
         self.0.iter().map(|weight| u64::from(*weight)).sum()
     }
@@ -92,7 +91,6 @@ impl Weights {
     }
 
     /// Whether faults of these are drawn.
-    #[must_use]
     pub fn concern(&self, victims: Victims) -> bool {
         self.iter().any(|(drawn, weight)| drawn.of == victims && weight > 0)
     }

@@ -1,7 +1,7 @@
 //! The ids of a cluster's brokers, controllers and clients, which share one range.
 
 use broker_core::types::NodeId;
-use sim_history::history::FIRST_CLIENT;
+use sim_events::history::FIRST_CLIENT;
 
 use super::cluster::Cluster;
 
@@ -10,7 +10,6 @@ const FIRST_CONTROLLER: u32 = 101;
 
 impl Cluster {
     /// The ids of all brokers: first the voters, and last the spare ones.
-    #[must_use]
     pub fn ids(&self) -> Vec<u32> {
         let ids = self.node_ids.iter().copied().chain(self.first_unlisted()..);
         ids.take(self.all_brokers() as usize).collect()
@@ -29,19 +28,16 @@ impl Cluster {
     }
 
     /// The nodes of all brokers.
-    #[must_use]
     pub fn broker_nodes(&self) -> Vec<NodeId> {
         self.ids().into_iter().map(NodeId).collect()
     }
 
     /// The ids of the brokers that run from the start.
-    #[must_use]
     pub fn initial_ids(&self) -> Vec<u32> {
         self.ids().into_iter().take(self.brokers as usize).collect()
     }
 
     /// The ids of the dedicated controllers, from `controller 1` on.
-    #[must_use]
     pub fn controller_ids(&self) -> Vec<u32> {
         let brokers = self.ids();
         let free = (FIRST_CONTROLLER..).filter(|id| !brokers.contains(id));
@@ -49,7 +45,6 @@ impl Cluster {
     }
 
     /// The voters of the metadata quorum: the dedicated controllers, or else the first brokers.
-    #[must_use]
     pub fn voter_ids(&self) -> Vec<u32> {
         match self.dedicated_controllers {
             0 => self
@@ -62,7 +57,6 @@ impl Cluster {
     }
 
     /// The node of the first client. All servers have lower ids.
-    #[must_use]
     pub fn first_client(&self) -> NodeId {
         NodeId(self.ids().into_iter().map(|id| id + 1).fold(FIRST_CLIENT, u32::max))
     }

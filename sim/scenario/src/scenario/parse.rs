@@ -28,29 +28,18 @@ pub(super) const POSSIBLE: u64 = 5;
 const MOST_DRAWS: u64 = 1_000;
 
 /// Reads the text of a scenario file. `path` is for messages.
-///
-/// # Errors
-/// [`ScenarioError::Invalid`] with everything that is wrong.
 pub fn parse(name: &str, path: &str, text: &str) -> Result<Parsed, ScenarioError> {
     parse_sources(name, Sources::one(path, text), &[])
 }
 
 /// The same for a file with those that it includes, and for a stage on which programs of a user play too, by name and number
 /// of instances: faults may affect them.
-///
-/// # Errors
-/// [`ScenarioError::Invalid`] with everything that is wrong.
-#[doc(hidden)]
 pub fn parse_sources(name: &str, sources: Sources, own: &[(String, u32)]) -> Result<Parsed, ScenarioError> {
     parse_cases(name, sources, own, Imposed::default())
 }
 
 /// Reads a file for `trial serve` or `trial exec`: as if it said `evidence = "wire"`, so that its faults may name topics and
 /// groups that it does not declare. `time` overrides the file's.
-///
-/// # Errors
-/// [`ScenarioError::Invalid`] with everything that is wrong.
-#[doc(hidden)]
 pub fn parse_with_time(name: &str, sources: Sources, time: Option<Time>) -> Result<Parsed, ScenarioError> {
     let evidence = Some(Evidence::Wire);
     parse_cases(name, sources, &[], Imposed { evidence, time })
@@ -147,10 +136,6 @@ impl Cases {
     }
 
     /// Reads more seeds than loading does, for `lint`.
-    ///
-    /// # Errors
-    /// [`ScenarioError::Invalid`] if one of them draws an invalid value.
-    #[doc(hidden)]
     pub fn validate(&self) -> Result<(), ScenarioError> {
         self.invalid_draws(0..TRIED).map_or(Ok(()), |problems| {
             let sources = self.sources.clone();
@@ -222,7 +207,6 @@ impl Cases {
 
 impl Scenario {
     /// The scenario of one seed: this one, unless the file leaves something to the seed.
-    #[must_use]
     pub fn case(&self, seed: u64) -> Cow<'_, Scenario> {
         match &self.cases {
             None => Cow::Borrowed(self),
@@ -246,7 +230,7 @@ impl Scenario {
     /// A case is read from the text alone, without the files of `values_file` and `schemas`, and without a hunt's defaults.
     fn completed(&self, mut case: Scenario) -> Scenario {
         if self.forbids_loss_by_default {
-            case.forbid_unless_named(crate::verdict::Check::LostWrite);
+            case.forbid_unless_named(sim_events::checks::Check::LostWrite);
         }
         for (group, loaded) in case.producers.iter_mut().zip(&self.producers) {
             if group.values_file.is_some() && loaded.values_file.is_none() {

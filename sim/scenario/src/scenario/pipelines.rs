@@ -91,19 +91,16 @@ section! {
 
 impl Pipeline {
     /// Where a result has the id of its input.
-    #[must_use]
     pub fn result_match(&self) -> &Match {
         self.output_match.as_ref().unwrap_or(&self.matches)
     }
 
     /// Whether records and rows that belong to no input are ignored.
-    #[must_use]
     pub fn is_shared(&self) -> bool {
         self.shared == Some(true) || self.result_match().is_search()
     }
 
     /// Its input in a sentence: the topic, the load, or `its source`.
-    #[must_use]
     pub fn origin(&self) -> &str {
         match &self.source {
             Some(Listed::Requests { name, .. }) => name,
@@ -115,7 +112,6 @@ impl Pipeline {
 
 /// The pipeline whose inputs give the ids of this one. That is itself, unless it searches its input topic for the ids
 /// of an earlier pipeline. `None` if no earlier one writes that topic.
-#[must_use]
 pub fn origin_of_ids(pipelines: &[Pipeline], mut index: usize) -> Option<usize> {
     while pipelines[index].source.is_none() && pipelines[index].matches.is_search() {
         let input = &pipelines[index].input;

@@ -49,7 +49,6 @@ struct PlanFile<'a> {
 }
 
 /// The plan files that any seed may use, each with the place of its name.
-#[must_use]
 pub fn named_in(sources: &Sources) -> BTreeMap<String, Range<usize>> {
     document(sources).map(|document| names(&document)).unwrap_or_default()
 }

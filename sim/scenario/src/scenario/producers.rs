@@ -137,19 +137,16 @@ section! {
 
 impl ProducerGroup {
     /// The settings of program `number`, from 1, with its own transactional id.
-    #[must_use]
     pub fn config_of(&self, number: u32) -> ProducerConfig {
         transactions::numbered(&self.config, number)
     }
 
     /// The rate of each of them over time, whatever their `start` and `stop`.
-    #[must_use]
     pub fn rate_curve(&self) -> RateCurve {
         RateCurve::new(self.rate, &self.schedule)
     }
 
     /// How many records all of them are to send between two times, on average.
-    #[must_use]
     pub fn records(&self, from: Duration, until: Duration) -> f64 {
         let (from, until) = (self.start.max(from), self.stop.map_or(until, |stop| stop.min(until)));
         match self.schedule.is_empty() {
@@ -159,7 +156,6 @@ impl ProducerGroup {
     }
 
     /// The highest rate of each of them in a scenario of this duration.
-    #[must_use]
     pub fn peak_rate(&self, duration: Duration) -> f64 {
         let until = self.stop.map_or(duration, |stop| stop.min(duration));
         match self.schedule.is_empty() {
@@ -169,13 +165,11 @@ impl ProducerGroup {
     }
 
     /// The highest rate that its keys name, whenever that applies.
-    #[must_use]
     pub fn highest_rate(&self) -> f64 {
         self.schedule.iter().map(|change| change.rate).fold(self.rate, f64::max)
     }
 
     /// The templates of its values, which are used in turn. Without any, values have Trial's marker.
-    #[must_use]
     pub fn templates(&self) -> &[Template] {
         if self.values.is_empty() {
             self.value.as_slice()
@@ -185,7 +179,6 @@ impl ProducerGroup {
     }
 
     /// Whether its values are made for real programs.
-    #[must_use]
     pub fn has_templates(&self) -> bool {
         !self.templates().is_empty() || self.values_file.is_some()
     }
@@ -198,7 +191,6 @@ impl ProducerGroup {
     }
 
     /// The keys and headers that it uses in turn.
-    #[must_use]
     pub fn given_envelopes(&self) -> &[Envelope] {
         match &self.envelopes {
             Some(Envelopes::Given(envelopes)) => envelopes,
@@ -207,7 +199,6 @@ impl ProducerGroup {
     }
 
     /// How long before its send the timestamp of a record may be.
-    #[must_use]
     pub fn behind(&self) -> Duration {
         self.timestamps
             .as_ref()

@@ -22,7 +22,6 @@ impl Profile {
     pub const NAMES: &[&str] = PROFILES;
 
     /// The profile of this name.
-    #[must_use]
     pub fn named(name: &str) -> Option<Profile> {
         match name {
             "linkedin-2014" => Some(linkedin_2014()),

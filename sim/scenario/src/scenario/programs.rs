@@ -283,35 +283,27 @@ impl ProgramGroup {
     pub const MAX_INSTANCES: u32 = 64;
 
     /// The executable and its arguments; never empty.
-    #[must_use]
     pub fn argv(&self) -> Vec<String> {
         self.command.argv()
     }
 
     /// The host name of the whole group: its name, with `-` for each character that a host name cannot have.
-    #[must_use]
     pub fn host_name(&self) -> String {
         self.name.replace(|character| !hosts::is_legal(character), "-")
     }
 
     /// The host name of one instance.
-    #[doc(hidden)]
-    #[must_use]
     pub fn instance_host_name(&self, number: u32) -> String {
         // Linux allows 64 bytes.
         format!("{:.60}-{number}", self.host_name())
     }
 
     /// Its `command`, if the file has one.
-    #[doc(hidden)]
-    #[must_use]
     pub fn own_command(&self) -> Option<&Command> {
         (self.command != Command::default()).then_some(&self.command)
     }
 
     /// Its `database`, with the arguments that the server of an image gets through `command`.
-    #[doc(hidden)]
-    #[must_use]
     pub fn server(&self) -> Option<Database> {
         let mut database = self.database.clone()?;
         database.args.extend(self.entrypoint.iter().flatten().cloned());
@@ -323,8 +315,6 @@ impl ProgramGroup {
     }
 
     /// `cache_first_start`, or its default.
-    #[doc(hidden)]
-    #[must_use]
     pub fn caches_first_start(&self) -> bool {
         let has_setup = self
             .database
@@ -337,7 +327,6 @@ impl ProgramGroup {
     }
 
     /// Whether an instance that fails is started again.
-    #[must_use]
     pub fn restarts(&self) -> bool {
         matches!(self.restart, Some(Restart::OnFailure | Restart::Always))
     }
@@ -360,7 +349,6 @@ impl Default for Command {
 
 impl Command {
     /// The executable and its arguments; never empty.
-    #[must_use]
     pub fn argv(&self) -> Vec<String> {
         match self {
             Command::Shell(line) => vec!["sh".to_owned(), "-c".to_owned(), line.clone()],

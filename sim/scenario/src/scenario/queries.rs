@@ -26,8 +26,6 @@ impl Scenario {
     }
 
     /// The source or the sink that a query reads.
-    #[doc(hidden)]
-    #[must_use]
     pub fn listed_by(&self, query: Query) -> Option<&Listed> {
         match query {
             Query::Source(pipeline) => self.pipelines[pipeline].source.as_ref(),
@@ -37,8 +35,6 @@ impl Scenario {
     }
 
     /// The same, or the whole database that it lists.
-    #[doc(hidden)]
-    #[must_use]
     pub fn read_by(&self, query: Query) -> Option<Listed> {
         let Query::Store(instance) = query else {
             return self.listed_by(query).cloned();

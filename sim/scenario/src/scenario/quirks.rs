@@ -11,7 +11,6 @@ pub(super) fn read(value: &Value<'_>) -> Option<Vec<String>> {
 }
 
 /// The core's switches for these quirks; unknown names were refused before.
-#[must_use]
 pub fn quirk_set(names: &[String]) -> Quirks {
     let mut set = Quirks::default();
     for name in names {
@@ -30,7 +29,6 @@ fn quirk(value: &Value<'_>) -> Option<String> {
 }
 
 /// The hint for an unknown quirk.
-#[must_use]
 pub fn quirk_hint(name: &str) -> String {
     let known = Quirks::ALL.iter().map(|(name, _)| *name);
     did_you_mean(name, known, "`trial list` lists the quirks")

@@ -35,7 +35,6 @@ section! {
 
 impl RateChange {
     /// The rate is `rate` from `at` on.
-    #[must_use]
     pub fn step(at: Duration, rate: f64) -> RateChange {
         RateChange {
             at,
@@ -96,7 +95,6 @@ struct Stretch {
 
 impl RateCurve {
     /// Starts at `rate`. The changes may be in any order.
-    #[must_use]
     pub fn new(rate: f64, changes: &[RateChange]) -> RateCurve {
         let mut changes: Vec<&RateChange> = changes.iter().collect();
         changes.sort_by_key(|change| change.at);
@@ -126,7 +124,6 @@ impl RateCurve {
     }
 
     /// How many records are due between two times, on average.
-    #[must_use]
     pub fn records(&self, from: u64, until: u64) -> f64 {
         self.stretches(from, until)
             .map(|(start, stretch)| stretch.records(start))
@@ -134,7 +131,6 @@ impl RateCurve {
     }
 
     /// The highest rate between two times.
-    #[must_use]
     pub fn peak(&self, from: u64, until: u64) -> f64 {
         let highest =
             |(start, stretch): (u64, Stretch)| stretch.rate + stretch.slope.max(0.0) * seconds(stretch.end - start);
@@ -142,7 +138,6 @@ impl RateCurve {
     }
 
     /// The time after `from` by which so many records are due, unless that is `until` or later.
-    #[must_use]
     pub fn time_of(&self, mut records: f64, from: u64, until: u64) -> Option<u64> {
         for (start, stretch) in self.stretches(from, until) {
             let within = stretch.records(start);

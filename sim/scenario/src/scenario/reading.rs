@@ -40,9 +40,6 @@ pub(super) struct Imposed {
 }
 
 /// Reads the case of `seed` from a `document`. `own` are the programs of a user, by name and number of instances.
-///
-/// # Errors
-/// What is wrong for every seed that draws it.
 pub(super) fn read_case(
     name: &str,
     sources: &Sources,

@@ -43,7 +43,6 @@ section! {
 
 impl RecordKeys {
     /// Whether a hot key is hot at this time of the scenario.
-    #[must_use]
     pub fn is_hot_at(&self, time: Duration) -> bool {
         self.start.is_none_or(|start| start <= time) && self.stop.is_none_or(|stop| time < stop)
     }

@@ -17,9 +17,6 @@ pub enum Piece {
 }
 
 /// Splits a text at its placeholders. A lone `$` is text, since GraphQL and OData are full of them.
-///
-/// # Errors
-/// When a placeholder is not closed, or has no valid name.
 pub fn pieces(mut rest: &str) -> Result<Vec<Piece>, TemplateError> {
     let mut pieces = Vec::new();
     while let Some((before, after)) = rest.split_once('$') {
@@ -66,7 +63,6 @@ pub(super) fn unique_word(text: &str) -> Option<String> {
 
 /// The parts of a URL. Only its target can have placeholders, so no value decides where a request goes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Url<'a> {
     /// The host and the port as they are written.
     pub authority: &'a str,
@@ -80,9 +76,6 @@ pub struct Url<'a> {
 
 impl<'a> Url<'a> {
     /// Splits a URL.
-    ///
-    /// # Errors
-    /// What is wrong with it, and the way out.
     pub fn parse(url: &'a str) -> Result<Url<'a>, (&'static str, &'static str)> {
         let rest = url.strip_prefix("http://").ok_or((
             "the URL must start with `http://`",

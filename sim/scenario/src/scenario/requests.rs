@@ -22,7 +22,6 @@ const SCHEDULE: Section = Section {
 section! {
     /// An HTTP request, which is sent once or at a rate.
     #[derive(Serialize, Deserialize)]
-    #[non_exhaustive]
     pub struct Request is REQUEST {
         name: "requests",
         meaning: "an HTTP request to a real program: a load if it has a `rate`, and otherwise sent once before the load",
@@ -75,19 +74,16 @@ impl Request {
     pub const HOST: &str = "requests";
 
     /// Whether it is sent once, before any load.
-    #[must_use]
     pub fn is_one_off(&self) -> bool {
         self.rate.is_none() && !self.before_each
     }
 
     /// About how many requests its load sends in a scenario of this duration.
-    #[must_use]
     pub fn count(&self, duration: Duration) -> f64 {
         self.count_between(Duration::ZERO, duration)
     }
 
     /// About how many requests its load sends in this part of a scenario.
-    #[must_use]
     pub fn count_between(&self, from: Duration, until: Duration) -> f64 {
         let until = self.stop.map_or(until, |stop| stop.min(until));
         let from = from.max(self.start).min(until);
@@ -102,7 +98,6 @@ impl Request {
     }
 
     /// The template of its ids, for a pipeline that names none.
-    #[must_use]
     pub fn default_id(&self) -> Option<String> {
         match &self.capture[..] {
             [(name, _)] => Some(format!("${{{name}}}")),

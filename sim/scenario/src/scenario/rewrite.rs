@@ -9,8 +9,6 @@ use crate::secrets::named::Role;
 impl Scenario {
     /// Every script, argument and variable of its programs and queries, then those of its command, and last
     /// the responses of its stubs. Stored files depend on this order for the names of their secrets.
-    #[doc(hidden)]
-    #[must_use]
     pub fn program_texts(&self) -> Vec<(Role, String)> {
         let mut texts = Vec::new();
         let drawn = self.cases.iter().flat_map(|cases| cases.scenarios());
@@ -21,7 +19,6 @@ impl Scenario {
     }
 
     /// Replaces each of those, also in the scenarios that seeds make of this one.
-    #[doc(hidden)]
     pub fn rewrite_program_texts(&mut self, rewrite: impl Fn(&Role, &str) -> String) {
         if let Some(mut cases) = self.cases.clone() {
             for (role, text) in self.program_texts() {

@@ -14,17 +14,11 @@ pub const MOST_BYTES: usize = 256 << 10;
 const DISTINCTIVE: usize = 6;
 
 /// A template for each of the [`records`]. The `id_field` of each becomes `${id}`, in quotes if it was a string.
-///
-/// # Errors
-/// What is wrong, with the line.
 pub fn templates(text: &str, id_field: Option<&str>) -> Result<Vec<Template>, String> {
     shaped_templates(text, id_field, None)
 }
 
 /// Like [`templates`], but an id that is a string becomes `id_template`.
-///
-/// # Errors
-/// What is wrong, with the line.
 pub fn shaped_templates(
     text: &str,
     id_field: Option<&str>,
@@ -35,9 +29,6 @@ pub fn shaped_templates(
 }
 
 /// Replaces a group's `values_file` with `text`, the file's content.
-///
-/// # Errors
-/// What is wrong, with the line.
 pub fn load(group: &mut ProducerGroup, text: &str) -> Result<(), String> {
     let first = group.id_field.as_deref().map(|path| (path, group.id_template.as_ref()));
     let others = group
@@ -54,9 +45,6 @@ pub fn load(group: &mut ProducerGroup, text: &str) -> Result<(), String> {
 }
 
 /// Whether a file seems to have `envelopes`, and the value of each record. One that is not JSON is a string.
-///
-/// # Errors
-/// Where the text is not JSON.
 pub fn contents(text: &str) -> Result<(bool, Vec<Value>), String> {
     let all = Vec::from_iter(records(text)?.into_iter().map(|sample| sample.json));
     if all.is_empty() || !all.iter().all(Exported::is_likely) {
@@ -164,7 +152,6 @@ fn parsed(text: &str) -> Template {
 
 /// A record of a file.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Sample<'a> {
     /// The line on which it starts, from 1.
     pub line: usize,
@@ -176,9 +163,6 @@ pub struct Sample<'a> {
 
 /// The JSON values of a file, in any layout. An array gives a record for each item, unless it is one of several
 /// JSON Lines.
-///
-/// # Errors
-/// Where the text is not JSON.
 pub fn records(text: &str) -> Result<Vec<Sample<'_>>, String> {
     if let Some(error) = Deserializer::from_str(text).into_iter::<Value>().find_map(Result::err) {
         return Err(format!(

@@ -4,22 +4,20 @@
 //! Nothing is referred to by `$ref`: editors would lose the description that stands beside one.
 
 use broker_core::config::{GroupConfig, Quirks, Setting, SettingType};
+use reports::units::{bytes_pattern, duration_pattern, nanoseconds_pattern, signed_duration_pattern};
 use serde_json::{Map, Value, json};
+use sim_events::checks::Check;
 
 use super::keys::{ALIASES, INCLUDE, TOP};
 use super::measures::that_pattern;
 use crate::faults::{APIS, target};
 use crate::toml_file::draws::{SOMETIMES, SOMETIMES_MEANS};
-use crate::toml_file::kafka_keys::librdkafka;
-use crate::toml_file::kafka_keys::{Accepted, names, prefixes, reason, unmodelled};
+use crate::toml_file::kafka_keys::{Accepted, librdkafka, names, prefixes, reason, unmodelled};
 use crate::toml_file::keys::{Default, Key, Rule, Section, Settings, Type};
 use crate::toml_file::libraries::{self, Library};
 use crate::toml_file::settings;
-use crate::units::{bytes_pattern, duration_pattern, nanoseconds_pattern, signed_duration_pattern};
-use crate::verdict::Check;
 
 /// The schema of a scenario file.
-#[must_use]
 pub fn schema() -> Value {
     let mut schema = object(&TOP);
     let top = schema.as_object_mut().expect("an object");

@@ -21,7 +21,6 @@ macro_rules! named {
             const NAMES: &[&str] = &[$($name),+];
 
             /// Its name in Kafka's settings.
-            #[must_use]
             pub fn name(self) -> &'static str {
                 Self::NAMES[self as usize]
             }
@@ -51,13 +50,11 @@ named! {
 
 impl SecurityProtocol {
     /// Whether connections are encrypted.
-    #[must_use]
     pub fn has_tls(self) -> bool {
         self != SecurityProtocol::SaslPlaintext
     }
 
     /// Whether clients log in with SASL.
-    #[must_use]
     pub fn has_sasl(self) -> bool {
         self != SecurityProtocol::Ssl
     }
@@ -102,7 +99,6 @@ impl Security {
     pub const MAX_USERS: usize = 100;
 
     /// Whether nobody is served without a password or a private key.
-    #[must_use]
     pub fn demands_secret(&self) -> bool {
         self.client_auth == ClientAuth::Required
             || self.protocol.has_sasl() && !self.mechanisms.contains(&Mechanism::OAuthBearer)
@@ -133,7 +129,6 @@ impl User {
     pub(super) const LONGEST_NAME: usize = 64;
 
     /// Whether a user can have this name, which also names its files and its certificate.
-    #[must_use]
     pub fn is_valid_name(name: &str) -> bool {
         let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "._-@$".contains(letter);
         (1..=User::LONGEST_NAME).contains(&name.len()) && name.chars().all(is_legal)

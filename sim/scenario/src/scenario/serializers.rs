@@ -20,10 +20,6 @@ type Mistake = (&'static str, String, &'static str);
 
 impl Scenario {
     /// Fills `registry` and the producers' serializers. Does nothing while the file of a schema has yet to be read.
-    ///
-    /// # Errors
-    /// The first schema that is invalid, or template that does not fit its schema.
-    #[doc(hidden)]
     pub fn register_schemas(&mut self, marks: &Marks) -> Result<(), Problem> {
         let problem = |table: String, (key, message, hint): Mistake| {
             let span = [key, "file"]

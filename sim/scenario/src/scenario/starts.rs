@@ -15,7 +15,6 @@ use crate::toml_file::reader::Table;
 pub(super) const RESET: &str = "auto.offset.reset";
 
 /// How the consumers or workers of one table find a position.
-#[doc(hidden)]
 pub struct Start<'a> {
     pub name: &'a str,
     /// The consumer group or share group of workers.
@@ -33,7 +32,6 @@ pub struct Start<'a> {
 
 impl Start<'_> {
     /// Whether their first position is the start of the log, although their reset policy says otherwise.
-    #[must_use]
     pub fn overrides_policy(&self) -> bool {
         self.resets_to_latest && !self.is_late && !self.is_share
     }
@@ -41,7 +39,6 @@ impl Start<'_> {
 
 impl Scenario {
     /// One for each table of consumers and of workers.
-    #[doc(hidden)]
     pub fn starts(&self) -> impl Iterator<Item = Start<'_>> {
         let is_latest = |config: &ConsumerConfig| config.auto_offset_reset == AutoOffsetReset::Latest;
         let consumers = self.consumers.iter().map(move |consumers| Start {

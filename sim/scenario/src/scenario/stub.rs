@@ -11,7 +11,6 @@ const SMTP_PORTS: [u16; 4] = [25, 587, 1025, 2525];
 section! {
     /// A built-in server that records what it receives.
     #[derive(Serialize, Deserialize)]
-    #[non_exhaustive]
     pub struct Stub is STUB {
         name: "programs.stub",
         meaning: "a built-in HTTP or mail server, which records what it receives for a pipeline's `sink`",
@@ -35,7 +34,6 @@ section! {
 section! {
     /// A fixed response of an HTTP stub.
     #[derive(Serialize, Deserialize)]
-    #[non_exhaustive]
     pub struct StubResponse is STUB_RESPONSE {
         name: "programs.stub.responses",
         meaning: "a fixed response, and the requests that get it",
@@ -59,7 +57,6 @@ impl Stub {
     pub const READY_LINE: &str = "the stub is listening";
 
     /// A stub on its usual ports that accepts everything.
-    #[must_use]
     pub fn new(kind: StubKind) -> Stub {
         Stub {
             kind,
@@ -87,7 +84,6 @@ impl Stub {
     }
 
     /// The value of the `stub` key.
-    #[must_use]
     pub fn to_toml(&self) -> String {
         if *self == Stub::new(self.kind) {
             text(self.kind.word())
@@ -167,7 +163,6 @@ fn read_headers(value: &Value<'_>) -> Option<Vec<(String, String)>> {
 
 /// The protocol of a stub.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum StubKind {
     /// HTTP/1.1.
     #[default]
@@ -180,13 +175,11 @@ impl StubKind {
     pub(super) const WORDS: [&str; 2] = ["http", "smtp"];
 
     /// The kind's name in a scenario file.
-    #[must_use]
     pub fn word(self) -> &'static str {
         Self::WORDS[self as usize]
     }
 
     /// The kind that stands in for a product, as named in an image or a host name.
-    #[must_use]
     pub fn of_product(name: &str) -> Option<StubKind> {
         let servers = [
             "smtp",
@@ -201,7 +194,6 @@ impl StubKind {
     }
 
     /// The protocol that is usual on a port. The ports of TLS have none.
-    #[must_use]
     pub fn of_port(port: u16) -> Option<StubKind> {
         match port {
             80 | 3000 | 5000 | 8000 | 8080 => Some(Self::Http),

@@ -5,7 +5,6 @@ use crate::faults::{Programs, Surroundings, TopicShape};
 
 impl Scenario {
     /// What faults depend on. `own` are programs of a user that play too, by name and number of instances.
-    #[must_use]
     pub fn surroundings(&self, own: &[(String, u32)]) -> Surroundings {
         let programs = |name: &str, count: u32| Programs {
             name: name.to_owned(),

@@ -40,7 +40,6 @@ pub enum TemplateError {
 impl Template {
     /// The text for one record. `${random}` is `random` modulo 10,000. In `${key}`, every byte that is not printable ASCII
     /// is percent-encoded, as are `"`, `\` and `%`: the result is safe in a JSON string, and distinct keys stay distinct.
-    #[must_use]
     pub fn render(&self, id: u64, key: &[u8], time_ms: i64, random: u64) -> Vec<u8> {
         let mut out = Vec::new();
         for part in &self.0 {
@@ -65,7 +64,6 @@ impl Template {
     }
 
     /// Whether it contains the record's number in some form, so that no two records have the same text.
-    #[must_use]
     pub fn has_id(&self) -> bool {
         self.0
             .iter()

@@ -46,7 +46,6 @@ section! {
 
 impl Topic {
     /// The topic as an administrator creates it.
-    #[must_use]
     pub fn to_create(&self, cluster: &Cluster) -> NewTopic {
         let name = self.name.as_str().into();
         let topic = NewTopic::new(name, self.partitions, self.replication_factor, self.config.clone());
@@ -73,7 +72,6 @@ const INTERNAL_NAMES: &[&str] = &[
 
 section! {
     /// One of Kafka's internal topics.
-    #[non_exhaustive]
     pub struct InternalTopic(cluster: &Cluster) is INTERNAL_TOPIC {
         name: "internal_topics",
         meaning: "an internal topic. Its size comes from the brokers' settings, such as `offsets.topic.replication.factor`",
@@ -91,7 +89,6 @@ section! {
 
 impl InternalTopic {
     /// The topic as an administrator creates it.
-    #[must_use]
     pub fn to_create(&self, cluster: &Cluster) -> NewTopic {
         let topic = NewTopic {
             config: self.config.clone(),

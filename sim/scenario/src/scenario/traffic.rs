@@ -51,7 +51,6 @@ pub(super) struct TransactionalGroup<'a> {
 
 impl Scenario {
     /// Whether any of its producers or workers is transactional.
-    #[must_use]
     pub fn has_transactions(&self) -> bool {
         self.transactional_groups().next().is_some()
     }
@@ -83,7 +82,6 @@ impl Scenario {
     }
 
     /// Whether a producer, a topic or the brokers are configured to compress records.
-    #[must_use]
     pub fn compresses(&self) -> bool {
         let producers = self.producers.iter().map(|group| &group.config);
         let producers = producers.chain(self.workers.iter().map(|group| &group.producer));
@@ -157,8 +155,6 @@ impl Scenario {
     }
 
     /// About how many records in a row a producer sends to one partition of a topic, if most of them have no key.
-    #[doc(hidden)]
-    #[must_use]
     pub fn sticky_run(&self, topic: &Topic) -> Option<u64> {
         let sticky = self.writers(topic).filter(|group| group.sticky_run().is_some());
         let sticky_rate: f64 = sticky.clone().map(ProducerGroup::rate_per_topic).sum();
@@ -190,7 +186,6 @@ impl Scenario {
     }
 
     /// How many of these workers can run at once.
-    #[must_use]
     pub fn most_workers(&self, workers: &super::WorkerGroup) -> u32 {
         let Some(autoscale) = &workers.autoscale else {
             return workers.count;

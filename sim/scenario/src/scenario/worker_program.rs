@@ -55,7 +55,6 @@ pub enum WorkerProgram {
 
 impl WorkerProgram {
     /// The topics that it sends to.
-    #[must_use]
     pub fn output_topics(&self) -> Vec<&str> {
         match self {
             WorkerProgram::Plain | WorkerProgram::Batch { .. } => Vec::new(),
@@ -215,7 +214,6 @@ impl CommitMode {
 
 impl CommitMode {
     /// How the library's workers commit unless they say otherwise.
-    #[must_use]
     pub fn default_of(library: Library) -> CommitMode {
         match library {
             // `ReadMessage` commits a record before it returns it.

@@ -167,14 +167,12 @@ impl WorkerGroup {
     }
 
     /// Whether their group is a share group.
-    #[must_use]
     pub fn is_share(&self) -> bool {
         self.share.is_some()
     }
 
     /// The settings of the consumer of program `number`, from 1: with the group, an instance id of its own if they are
     /// static members, and auto-commit if that is how they commit.
-    #[must_use]
     pub fn consumer_of(&self, number: u32) -> ConsumerConfig {
         let instance = self.consumer.group_instance_id.as_ref();
         ConsumerConfig {
@@ -186,7 +184,6 @@ impl WorkerGroup {
     }
 
     /// The settings of the producer of program `number`, from 1, with its own transactional id.
-    #[must_use]
     pub fn producer_of(&self, number: u32) -> ProducerConfig {
         transactions::numbered(&self.producer, number)
     }
@@ -213,7 +210,6 @@ impl WorkerGroup {
     }
 
     /// When program `number`, from 1, begins.
-    #[must_use]
     pub fn start_of(&self, number: u32) -> Duration {
         self.start + self.stagger * (number - 1)
     }

@@ -5,13 +5,11 @@ use crate::toml_file::writer::Written;
 
 /// The text of a scenario file with every key of the scenario, also where it has its default; of Kafka's settings only
 /// those that differ from Kafka's defaults. The name is the file's own matter.
-#[must_use]
 pub fn to_toml(scenario: &Scenario) -> String {
     scenario.write().to_string()
 }
 
 /// The figures of a machine, as the tables that a file would have for them.
-#[must_use]
 pub fn profile(profile: &Profile) -> String {
     let mut file = Written::of(&TOP);
     file.table(profile.hardware.write());

@@ -4,7 +4,6 @@ use super::Scenario;
 
 impl Scenario {
     /// The zone of the node with this name: `broker 2`, `controller 1`, `billing/3`, `billing/3 producer`.
-    #[must_use]
     pub fn zone_of(&self, node: &str) -> Option<&str> {
         if let Some((group, _)) = node.split_once('/') {
             let mut groups = self.client_zones();

@@ -63,7 +63,6 @@ pub fn hide_in_arguments(arguments: &[String]) {
 }
 
 /// `KEY=VALUE`, as `--set` takes it, without its secrets.
-#[must_use]
 pub fn masked_assignment(text: &str) -> String {
     masked(text, 0..text.len(), &in_assignment(text))
 }

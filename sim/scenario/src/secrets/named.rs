@@ -130,7 +130,6 @@ fn variable_name(name: &str) -> String {
 }
 
 /// Whether a variable, a flag or a field of this name holds a secret. `value` is empty if it is unknown.
-#[must_use]
 pub fn is_secret(name: &str, value: &str) -> bool {
     let lowercase = name
         .trim_end_matches(|character: char| character.is_ascii_digit())
@@ -187,7 +186,6 @@ fn is_in_name(character: char) -> bool {
 }
 
 /// The secrets of a text, in order and without overlaps. Some may be references, such as `$PASSWORD`.
-#[must_use]
 pub fn find(role: &Role, text: &str) -> Vec<Named> {
     let is_flag = |name: &str| name.starts_with('-') && name.chars().all(is_in_name);
     let whole = match role {
@@ -231,13 +229,11 @@ pub fn find(role: &Role, text: &str) -> Vec<Named> {
 }
 
 /// Whether a value could also be a user, a database or a topic, as `postgres` is.
-#[must_use]
 pub fn is_ordinary_word(value: &str) -> bool {
     value.len() < 8 || value.len() < 12 && value.bytes().all(|byte| byte.is_ascii_lowercase())
 }
 
 /// The variable that a value such as `$NAME` or `${NAME}` stands for.
-#[must_use]
 pub fn referenced(value: &str) -> Option<&str> {
     let name = value.strip_prefix('$')?;
     let name = name
@@ -250,7 +246,6 @@ pub fn referenced(value: &str) -> Option<&str> {
 }
 
 /// Whether a value is a secret itself, and not a placeholder or a reference to one.
-#[must_use]
 pub fn is_literal(value: &str) -> bool {
     let has_placeholder = ["${secret:", "${id}", "${id:", "${uuid}"]
         .iter()

@@ -18,19 +18,16 @@ pub struct Assignment {
 
 impl Assignment {
     /// `KEY=VALUE`
-    #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
     /// The path of keys.
-    #[must_use]
     pub fn key(&self) -> &str {
         self.text[..self.equals].trim()
     }
 
     /// The value, as it was given.
-    #[must_use]
     pub fn value(&self) -> &str {
         self.text[self.equals + 1..].trim()
     }

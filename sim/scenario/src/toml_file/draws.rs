@@ -8,13 +8,13 @@ use core::time::Duration;
 use std::sync::OnceLock;
 
 use broker_core::random::Random;
+use reports::units;
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 
 use super::error::Problem;
 use super::keys::{Section, Type};
 use super::writer;
-use crate::units;
 
 /// How draws are written, and what they give.
 pub const EXAMPLES: [(&str, &str); 5] = [
@@ -63,7 +63,6 @@ impl Numbers {
     }
 
     /// The numbers that `seed` draws in `document`.
-    #[must_use]
     pub fn of(document: &DeTable<'_>, section: &'static Section, seed: u64) -> Numbers {
         let numbers = Numbers::places_for(document);
         draw(&mut document.clone(), section, seed, &numbers);

@@ -8,7 +8,6 @@ use reports::escape::terminal;
 use reports::secrets::MASK;
 
 use super::sources::Sources;
-use crate::Embedded;
 
 /// The error of loading a scenario. All variants but [`ScenarioError::NothingThere`] are usage errors.
 #[derive(Debug, thiserror::Error)]
@@ -18,6 +17,8 @@ pub enum ScenarioError {
     Missing {
         /// The path, as the user gave it.
         path: String,
+        /// The shipped scenario or folder that has this name.
+        shipped: Option<&'static str>,
     },
     /// The path is neither a file nor a folder.
     #[error("{path} is neither a file nor a folder")]
@@ -104,7 +105,6 @@ pub struct Problem {
 
 impl Problem {
     /// A problem without a hint.
-    #[must_use]
     pub fn new(span: Range<usize>, message: impl Into<String>) -> Problem {
         Problem {
             message: message.into(),
@@ -114,7 +114,6 @@ impl Problem {
     }
 
     /// With a way out.
-    #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Problem {
         self.hint = Some(hint.into());
         self
@@ -167,7 +166,7 @@ impl ScenarioError {
                 let meant = nearest.map_or(String::new(), |name| format!("did you mean `{name}`? "));
                 return Some(format!("{meant}`trial list --shipped` shows all").into());
             }
-            ScenarioError::Missing { path } => return Some(missing_path(path).into()),
+            ScenarioError::Missing { path, shipped } => return Some(missing_path(path, *shipped).into()),
             ScenarioError::IsAFolder { .. } => {
                 Some("give one file of it; `trial run` and `trial lint` take folders too")
             }
@@ -197,7 +196,6 @@ pub enum Severity {
 }
 
 /// Problems of one file for a person, at most [`SHOWN`] of them.
-#[must_use]
 pub fn render_problems(sources: &Sources, problems: &[Problem], severity: Severity, fancy: bool) -> String {
     let word = match (severity, fancy) {
         (Severity::Error, true) => "\x1b[1;31merror\x1b[0m",
@@ -226,15 +224,8 @@ pub fn render_problems(sources: &Sources, problems: &[Problem], severity: Severi
 }
 
 /// The hint for a path that does not exist.
-fn missing_path(path: &str) -> String {
-    let wanted = path.trim_matches('/').trim_end_matches(".toml");
-    let shipped = inventory::iter::<Embedded>().flat_map(|embedded| embedded.0);
-    let built_in = shipped.map(|(name, _)| *name).find_map(|name| {
-        let (folder, file) = name.split_once('/')?;
-        let whole = (name == wanted || file == wanted).then_some(name);
-        whole.or((folder == path.trim_end_matches('/')).then_some(folder))
-    });
-    match built_in {
+fn missing_path(path: &str, shipped: Option<&str>) -> String {
+    match shipped {
         Some(name) => format!("did you mean the built-in `shipped:{name}`?"),
         None if std::path::Path::new(path).extension().is_none() && !path.ends_with('/') && !path.is_empty() => {
             format!("give a folder of scenarios, or a file with its extension, such as `{path}.toml`")

@@ -33,7 +33,6 @@ pub enum Meaning {
 }
 
 /// What `name` with the value `text` means.
-#[must_use]
 pub fn interpret(kind: Kind, library: Library, name: &str, text: &str) -> Meaning {
     let text = text.trim();
     let is_given = |word: &str| text.contains(word);

@@ -4,18 +4,19 @@
 use core::fmt::{self, Display};
 use core::time::Duration;
 
+use reports::units::{show_count, show_signed};
+
 use crate::toml_file::kafka_keys::Kind;
-use crate::units::{show_count, show_signed};
 
 /// One key. Without a type it does not compile:
 ///
 /// ```
-/// use sim_scenario::toml_file::keys::{Default, Key, Type};
+/// use crate::toml_file::keys::{Default, Key, Type};
 /// let key = Key { name: "count", takes: Type::Whole(1, 9), default: Default::Value("1"), meaning: "how many" };
 /// ```
 ///
 /// ```compile_fail,E0063
-/// use sim_scenario::toml_file::keys::{Default, Key, Type};
+/// use crate::toml_file::keys::{Default, Key, Type};
 /// let key = Key { name: "count", default: Default::Value("1"), meaning: "how many" };
 /// ```
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +46,6 @@ pub struct Section {
 
 impl Section {
     /// The key of this name.
-    #[must_use]
     pub fn key(&self, name: &str) -> Option<&'static Key> {
         self.keys.iter().find(|key| key.name == name)
     }
@@ -58,7 +58,6 @@ impl Section {
 }
 
 /// A key, for tables of them.
-#[must_use]
 pub const fn key(name: &'static str, takes: Type, default: Default, meaning: &'static str) -> Key {
     Key {
         name,
@@ -201,7 +200,6 @@ pub enum Rule {
 }
 
 /// [`Rule::Belongs`], for tables of rules.
-#[must_use]
 pub const fn belongs(
     key: &'static str,
     to: &'static str,
@@ -218,7 +216,6 @@ pub const fn belongs(
 
 impl Rule {
     /// Whether it says something about this key.
-    #[must_use]
     pub fn concerns(&self, name: &str) -> bool {
         match self {
             Rule::ExactlyOne(keys) | Rule::AtLeastOne(keys) | Rule::Planned(keys) => keys.contains(&name),
@@ -271,7 +268,6 @@ impl Type {
     }
 
     /// The least and the most of a whole number or a number of bytes.
-    #[must_use]
     pub fn whole(self) -> Option<(u64, u64)> {
         self.find(|one| match one {
             Type::Whole(least, most) | Type::Bytes(least, most) => Some((least, most)),
@@ -281,7 +277,6 @@ impl Type {
     }
 
     /// The least and the most of a whole number that may be negative.
-    #[must_use]
     pub fn signed(self) -> Option<(i64, i64)> {
         self.find(|one| match one {
             Type::Signed(least, most) => Some((least, most)),
@@ -290,7 +285,6 @@ impl Type {
     }
 
     /// The least and the most of a number.
-    #[must_use]
     pub fn number(self) -> Option<(f64, f64)> {
         self.find(|one| match one {
             Type::Number(least, most) => Some((least, most)),
@@ -300,7 +294,6 @@ impl Type {
     }
 
     /// The shortest duration.
-    #[must_use]
     pub fn shortest(self) -> Option<Duration> {
         self.find(|one| match one {
             Type::Duration => Some(Duration::ZERO),
@@ -310,7 +303,6 @@ impl Type {
     }
 
     /// The words of which it is one.
-    #[must_use]
     pub fn words(self) -> Option<&'static [&'static str]> {
         self.find(|one| match one {
             Type::Word(words) => Some(words),
@@ -319,7 +311,6 @@ impl Type {
     }
 
     /// What the items of a list are.
-    #[must_use]
     pub fn items(self) -> Option<Type> {
         self.find(|one| match one {
             Type::List(item) | Type::NonEmpty(item) => Some(*item),
@@ -330,7 +321,6 @@ impl Type {
     }
 
     /// The section of a table, or of the tables of a list.
-    #[must_use]
     pub fn section(self) -> Option<&'static Section> {
         self.find(|one| match one {
             Type::Table(section) | Type::Tables(section) | Type::NonEmptyTables(section) => Some(section),
@@ -340,7 +330,6 @@ impl Type {
     }
 
     /// Whether it is a single value: no list and no table.
-    #[must_use]
     pub fn is_plain(self) -> bool {
         self.items().is_none()
             && self.section().is_none()
@@ -349,7 +338,6 @@ impl Type {
     }
 
     /// The settings of a table of them.
-    #[must_use]
     pub fn settings(self) -> Option<&'static Settings> {
         self.find(|one| match one {
             Type::Settings(settings) => Some(settings),
@@ -358,7 +346,6 @@ impl Type {
     }
 
     /// Each that it may be, in words.
-    #[must_use]
     pub fn choices(self) -> Vec<String> {
         match self {
             Type::Word(words) => words.iter().map(|word| format!("`{word}`")).collect(),
@@ -428,7 +415,6 @@ impl Display for Type {
 }
 
 /// `a, b or c`
-#[must_use]
 pub fn one_of(mut words: Vec<String>) -> String {
     let last = words.pop().unwrap_or_default();
     if words.is_empty() {

@@ -8,7 +8,6 @@ use super::keys::{Section, Type};
 
 /// Lays a document over one that it includes, key by key. Tables of a list are one if they have the same name, and stand
 /// one behind the other otherwise; an empty list takes away what the other has.
-#[must_use]
 pub fn overlay<'i>(mut below: DeTable<'i>, above: DeTable<'i>, section: Option<&'static Section>) -> DeTable<'i> {
     for (key, value) in above {
         let takes = section

@@ -68,8 +68,6 @@ macro_rules! section {
             }
 
             /// The value of an empty table. The caller sets the fields of required keys.
-            #[doc(hidden)]
-            #[must_use]
             pub fn blank($($($argument: $of),+)?) -> $struct {
                 let notes = $crate::toml_file::reader::Notes::default();
                 let empty = toml::de::DeTable::default();
@@ -91,8 +89,6 @@ macro_rules! section {
         }
     };
     (@writer $name:ident $($unused:ident)? ($($argument:ident: $of:ty),*) |$whole:ident| $body:block) => {
-        #[doc(hidden)]
-        #[must_use]
         pub fn $name(&self $(, $argument: $of)*) -> $crate::toml_file::writer::Written {
             let $whole = self;
             $body
@@ -106,7 +102,6 @@ pub(crate) use section;
 /// The struct of a section.
 pub trait Fields {
     /// What was read from `table`, with the fields of `base` in place of defaults.
-    #[must_use]
     fn over(self, base: Self, table: &Table<'_>) -> Self;
 }
 
@@ -131,7 +126,6 @@ impl<'a, T: 'a> Binding<'a, T> {
     }
 
     /// The same with a default that depends on other keys.
-    #[must_use]
     pub fn or(self, default: T) -> Binding<'a, T> {
         let Binding { read, write } = self;
         let read = |table: &Table<'_>, names: Names| match table.given(names).is_empty() {
@@ -142,7 +136,6 @@ impl<'a, T: 'a> Binding<'a, T> {
     }
 
     /// The same for a field that holds more than its keys say.
-    #[must_use]
     pub fn map(self, after_read: impl FnOnce(T) -> T + 'a, before_write: impl FnOnce(&T) -> T + 'a) -> Binding<'a, T> {
         let Binding { read, write } = self;
         Binding::new(
@@ -153,7 +146,6 @@ impl<'a, T: 'a> Binding<'a, T> {
 
     /// The same for a field that changes the defaults of the earlier keys `others` whenever it `applies`. Concise text then keeps
     /// them.
-    #[must_use]
     pub(crate) fn keeping(self, others: Names, applies: impl FnOnce(&T) -> bool + 'a) -> Binding<'a, T> {
         let Binding { read, write } = self;
         Binding::new(read, move |field, written, names| {
@@ -176,7 +168,6 @@ impl<'a, T: 'a> Binding<'a, T> {
 }
 
 /// One key, read and written as its type says.
-#[must_use]
 pub fn plain<'a, T: Field + 'a>() -> Binding<'a, T> {
     Binding::new(
         |table, names| given_or_default(table, names[0], T::read).unwrap_or_default(),

@@ -3,6 +3,7 @@
 use broker_core::config::{
     AcksSetting, BrokerConfig, ConsumerConfig, Library, ProducerConfig, Setting, SettingType, TopicConfig,
 };
+use reports::units::show_count;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use toml::Value;
@@ -10,7 +11,6 @@ use toml::Value;
 use super::kafka_keys::Kind;
 use super::kafka_keys::definitions::KAFKA;
 use super::keys::{Type, one_of};
-use crate::units::show_count;
 
 /// A table of Kafka settings in a scenario file.
 #[derive(Debug)]
@@ -29,26 +29,22 @@ pub struct SettingsSection {
 
 impl SettingsSection {
     /// The setting of this key, if it is modelled.
-    #[must_use]
     pub fn setting(&self, key: &str) -> Option<&'static Setting> {
         self.settings.iter().find(|setting| setting.key == key)
     }
 
     /// Whether it is a setting of these, modelled or not.
-    #[must_use]
     pub fn has(&self, key: &str) -> bool {
         self.kind.has(key)
     }
 
     /// The default of a key as it would stand in a file; none if it is unset.
-    #[must_use]
     pub fn default_of(&self, key: &str) -> Option<String> {
         self.defaults.get(key).map(Value::to_string)
     }
 }
 
 /// What there is to say about a key besides its meaning.
-#[must_use]
 pub fn note_of(key: &str) -> Option<&'static str> {
     match key {
         "auto.offset.reset" => Some(
@@ -109,7 +105,6 @@ pub fn note_of(key: &str) -> Option<&'static str> {
 }
 
 /// In what a whole number counts; none for other types.
-#[must_use]
 pub fn unit_of(setting: &Setting) -> Option<&'static str> {
     let (SettingType::Whole(_) | SettingType::Limit) = setting.takes else {
         return None;
@@ -149,7 +144,6 @@ const UNITS: [(&str, &str); 26] = [
 ];
 
 /// What a setting takes, in words.
-#[must_use]
 pub fn type_in_words(setting: &Setting) -> String {
     match setting.takes {
         SettingType::Whole(_) => {
@@ -172,7 +166,6 @@ pub fn type_in_words(setting: &Setting) -> String {
 }
 
 /// The least and the most of a whole number, as Kafka has them.
-#[must_use]
 pub fn bounds(setting: &Setting) -> (u64, u64) {
     let least = AT_LEAST.iter().find(|(key, _)| *key == setting.key);
     let most = match setting.takes {
@@ -187,13 +180,11 @@ pub fn bounds(setting: &Setting) -> (u64, u64) {
 }
 
 /// All of them.
-#[must_use]
 pub fn settings_sections() -> [SettingsSection; 4] {
     Kind::ALL.map(section)
 }
 
 /// The settings of one kind, where they stand first.
-#[must_use]
 pub fn section(kind: Kind) -> SettingsSection {
     let (place, whose, defaults) = match kind {
         Kind::Broker => (
@@ -232,7 +223,6 @@ pub trait KafkaSettings: Clone + Serialize + DeserializeOwned {
     const KEYS: &'static [&'static str];
 
     /// With what Kafka derives from the settings that are `given`.
-    #[must_use]
     fn completed(self, _given: &[String]) -> Self {
         self
     }
@@ -253,7 +243,6 @@ pub trait KafkaSettings: Clone + Serialize + DeserializeOwned {
 
 /// The settings of a client.
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub enum Client<'a> {
     /// Those of a producer.
     Producer(&'a ProducerConfig),
@@ -322,7 +311,6 @@ pub(crate) fn takes_list(setting: &Setting) -> bool {
 }
 
 /// Key and reason why a producer of these settings cannot be idempotent.
-#[must_use]
 pub fn idempotence_conflict(config: &ProducerConfig) -> Option<(&'static str, &'static str)> {
     if config.acks != AcksSetting::All {
         return Some(("acks", "an idempotent producer needs `acks = \"all\"`"));
@@ -514,13 +502,11 @@ const INTS: &[&str] = &[
 ];
 
 /// The settings that are above what Kafka's INT can be.
-#[must_use]
 pub fn too_large<T: serde::Serialize>(config: &T) -> Vec<&'static str> {
     OutOfBounds::of(config).too_large
 }
 
 /// The settings that are below the least value that they can have, with that value.
-#[must_use]
 pub fn too_small<T: serde::Serialize>(config: &T) -> Vec<(&'static str, i64)> {
     OutOfBounds::of(config).too_small
 }

@@ -41,7 +41,6 @@ struct Source {
 
 impl Sources {
     /// A file that includes no other. `path` is for messages.
-    #[must_use]
     pub fn one(path: &str, text: &str) -> Sources {
         let mut sources = Sources {
             files: Vec::new(),
@@ -67,7 +66,6 @@ impl Sources {
     }
 
     /// Adds an assignment, which overrides the files and earlier assignments. No file may be included afterwards.
-    #[doc(hidden)]
     pub fn assign(&mut self, assignment: &Assignment) {
         self.include("command line", &assignment.line());
         self.assignments += 1;
@@ -84,7 +82,6 @@ impl Sources {
     }
 
     /// The file whose name begins at this place.
-    #[must_use]
     pub fn attachment(&self, place: usize) -> Option<&Attachment> {
         self.attachments.get(&place)
     }
@@ -95,25 +92,21 @@ impl Sources {
     }
 
     /// The path of the file itself.
-    #[must_use]
     pub fn path(&self) -> &str {
         &self.files[0].path
     }
 
     /// The paths of the file and of those that it includes.
-    #[doc(hidden)]
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.files.iter().map(|file| &*file.path)
     }
 
     /// What the file itself says.
-    #[must_use]
     pub fn text(&self) -> &str {
         &self.files[0].text
     }
 
     /// What the last of the files says, everything at its place.
-    #[must_use]
     pub fn last(&self) -> &str {
         &self.files[self.files.len() - 1].text
     }
@@ -124,7 +117,6 @@ impl Sources {
     }
 
     /// The lines around a place, for people.
-    #[must_use]
     pub fn excerpt(&self, span: &Range<usize>, fancy: bool) -> String {
         let Source { path, start, text } = self.file_of(span);
         excerpt(path, &text[*start..], &(span.start - start..span.end - start), fancy)
@@ -142,7 +134,6 @@ impl Sources {
     }
 
     /// The path, line and column at which a span begins. Lines and columns count from 1.
-    #[must_use]
     pub fn position(&self, span: &Range<usize>) -> (&str, usize, usize) {
         let Source { path, start, text } = self.file_of(span);
         let (line, before) = place(&text[*start..], span.start - start);

@@ -3,8 +3,9 @@
 use core::fmt::{self, Display};
 use core::time::Duration;
 
+use reports::units::{show_duration, show_signed_duration};
+
 use super::keys::{self, Key, Section, Type};
-use crate::units::{show_duration, show_signed_duration};
 
 /// A table that is being written. `Display` gives the lines of a file: its values, then each table in it under a header.
 pub struct Written {
@@ -58,7 +59,6 @@ impl Display for Entry {
 
 impl Written {
     /// An empty table of this section.
-    #[must_use]
     pub fn of(section: &'static Section) -> Written {
         Written {
             section,
@@ -102,7 +102,6 @@ impl Written {
     }
 
     /// Its values as one: `{ a = 1, b = 2 }`.
-    #[must_use]
     pub fn inline(&self) -> String {
         inline(self.values.iter().map(Entry::to_string))
     }
@@ -123,7 +122,6 @@ impl Written {
     }
 
     /// The lines for a file that people edit: with comments, and without defaults or empty tables.
-    #[must_use]
     pub fn concise(&self) -> String {
         let mut text = String::new();
         for entry in &self.values {
@@ -147,7 +145,6 @@ impl Written {
     }
 
     /// [`Written::concise`] below the header of an item of a list.
-    #[must_use]
     pub fn concise_item(&self) -> String {
         format!("[[{}]]\n{}", self.section.name, self.concise())
     }
@@ -166,56 +163,47 @@ impl Display for Written {
 }
 
 /// Turns each line into a comment.
-#[must_use]
 pub fn commented(lines: &str) -> String {
     lines.lines().flat_map(|line| ["# ", line, "\n"]).collect()
 }
 
 /// A string.
-#[must_use]
 pub fn text(text: &str) -> String {
     toml::Value::String(text.to_owned()).to_string()
 }
 
 /// A string on one line, as keys and inline tables need it.
-#[must_use]
 pub fn quoted(text: &str) -> String {
     // JSON's escapes are a subset of TOML's, but JSON does not escape DEL.
     serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
 }
 
 /// A length of time.
-#[must_use]
 pub fn duration(duration: Duration) -> String {
     format!("\"{}\"", show_duration(duration))
 }
 
 /// A length of time that may go back, in nanoseconds.
-#[must_use]
 pub fn signed_duration(nanos: i64) -> String {
     format!("\"{}\"", show_signed_duration(nanos))
 }
 
 /// A number, with a point or an exponent, so that it is a float for every reader of TOML.
-#[must_use]
 pub fn float(number: f64) -> String {
     format!("{number:?}")
 }
 
 /// A list.
-#[must_use]
 pub fn list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", items.collect::<Vec<_>>().join(", "))
 }
 
 /// A list of strings.
-#[must_use]
 pub fn texts(texts: &[String]) -> String {
     list(texts.iter().map(|one| text(one)))
 }
 
 /// A table of entries such as `a = 1`.
-#[must_use]
 pub fn inline(entries: impl Iterator<Item = String>) -> String {
     match &entries.collect::<Vec<_>>()[..] {
         [] => "{}".to_owned(),
@@ -235,7 +223,6 @@ pub(crate) fn named(entries: &[(String, impl ToString)]) -> Option<String> {
 ///
 /// # Panics
 /// When they are not numbers, texts and truth values.
-#[must_use]
 pub fn differences<T: serde::Serialize>(settings: &T, base: &T) -> String {
     self::settings(&changed(settings, base))
 }

@@ -10,6 +10,10 @@ use broker_core::protocol::NewTopic;
 use broker_core::random::Random;
 use broker_core::types::acl::Acl;
 use broker_core::types::{GroupId, NodeId, PartitionIndex, TopicName};
+use sim_events::history::{SimTime, What};
+use sim_scenario::scenario::{
+    ClientQuota, CommitMode, ConsumerGroup, GroupSettings, ProducerGroup, Scenario, WorkerGroup,
+};
 
 use super::client::{Admin, ClientMachine, NewClient, config_of_run};
 use super::clock::Clock;
@@ -20,8 +24,6 @@ use super::own::{Main, OwnProgram};
 use super::partition::TopicPartition;
 use super::station::{RESTART_PAUSE, Shared, Station, Unread};
 use super::workers;
-use crate::history::{SimTime, What};
-use crate::scenario::{ClientQuota, CommitMode, ConsumerGroup, GroupSettings, ProducerGroup, Scenario, WorkerGroup};
 
 /// How many clients (producers and consumers together) a program of a user may have.
 pub const MOST_CLIENTS: usize = 4;

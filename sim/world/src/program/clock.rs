@@ -10,8 +10,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use sim_events::history::SimTime;
+
 use super::station::{Shared, SleeperId};
-use crate::history::SimTime;
 
 /// Simulated time, for programs.
 #[derive(Clone)]

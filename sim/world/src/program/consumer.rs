@@ -10,13 +10,13 @@ use broker_core::machine::Now;
 use broker_core::protocol::{ErrorCode, OffsetAndMetadata};
 use broker_core::topic_pattern::InvalidPattern;
 use broker_core::types::{self, Offset, TopicName};
+use sim_events::mark;
 
 use super::clock::Clock;
 use super::outcome::{CommitError, PollError};
 use super::partition::TopicPartition;
 use super::received::ConsumerRecord;
 use super::station::{Shared, Wish};
-use crate::mark;
 
 /// A Kafka consumer, like Java's `KafkaConsumer`.
 ///

@@ -10,6 +10,8 @@ use std::task::Poll;
 use broker_core::config::{ConsumerConfig, Difference, ProducerConfig};
 use broker_core::random::Random;
 use broker_core::types::{GroupId, Timestamp};
+use sim_events::history::What;
+use sim_scenario::scaled::scaled;
 
 use super::client::{ClientMachine, NewClient};
 use super::clock::Clock;
@@ -21,8 +23,6 @@ use super::service::ServiceClient;
 use super::share_consumer::ShareConsumerClient;
 use super::station::Shared;
 use super::work::Work;
-use crate::history::What;
-use crate::scaled::scaled;
 
 /// A program's access to the simulation: its clock, its random numbers, and its Kafka clients.
 ///

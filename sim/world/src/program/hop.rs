@@ -13,8 +13,7 @@
 use broker_core::protocol::Header;
 use broker_core::types::{Offset, TopicId, TopicPartition};
 use bytes::{BufMut, Bytes, BytesMut};
-
-use crate::history::{Hop, SimTime, Uid};
+use sim_events::history::{Hop, SimTime, Uid};
 
 const ORIGIN: &[u8] = b"trial.origin";
 const FROM: &[u8] = b"trial.from";
@@ -23,7 +22,6 @@ const NOT_BEFORE: &[u8] = b"trial.not-before";
 const DEAD_LETTER: &[u8] = b"trial.dead-letter";
 
 /// The headers that describe `hop`.
-#[must_use]
 pub fn headers(hop: &Hop) -> Vec<Header> {
     let mut from = BytesMut::with_capacity(28);
     from.put_u128(hop.from.0.topic.0);
@@ -44,7 +42,6 @@ pub fn headers(hop: &Hop) -> Vec<Header> {
 }
 
 /// The hop that the headers describe; `None` if the record is no copy.
-#[must_use]
 #[inline]
 pub fn read(headers: &[Header]) -> Option<Hop> {
     if headers.is_empty() {

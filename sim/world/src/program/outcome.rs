@@ -33,7 +33,7 @@ pub struct CommitError(pub ErrorCode);
 
 /// Acknowledgements of a share consumer that failed, so that their records may be delivered again.
 #[derive(Clone, PartialEq, Eq, Debug, Hash, thiserror::Error)]
-#[error("acknowledgements for {partition} failed with {}", crate::words::error_name(*error))]
+#[error("acknowledgements for {partition} failed with {}", sim_events::words::error_name(*error))]
 #[non_exhaustive]
 pub struct AcknowledgeError {
     /// The partition of the records.
@@ -63,7 +63,7 @@ pub enum PollError {
         position: Offset,
     },
     /// A broker returned an error that the consumer does not hide, such as CORRUPT_MESSAGE. The next poll tries again.
-    #[error("a broker returned {}", crate::words::error_name(*.0))]
+    #[error("a broker returned {}", sim_events::words::error_name(*.0))]
     Broker(ErrorCode),
     /// The log was truncated below the position, and `auto.offset.reset=none` (LogTruncationException).
     #[error("{partition} was truncated below position {position} and auto.offset.reset=none: seek to a position")]
@@ -77,6 +77,6 @@ pub enum PollError {
     },
     /// The group rejected the consumer with a fatal error, such as FENCED_INSTANCE_ID or GROUP_MAX_SIZE_REACHED. Every
     /// later poll fails in the same way.
-    #[error("the consumer cannot join its group: {}", crate::words::error_name(*.0))]
+    #[error("the consumer cannot join its group: {}", sim_events::words::error_name(*.0))]
     Group(ErrorCode),
 }

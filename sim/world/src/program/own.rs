@@ -8,9 +8,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use broker_core::config::{ConsumerConfig, ProducerConfig};
+use sim_scenario::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 use super::env::Env;
-use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 
 /// The code of a program.
 pub type Main = Arc<dyn Fn(Env) -> Pin<Box<dyn Future<Output = ()>>> + Send + Sync>;

@@ -10,14 +10,14 @@ use broker_core::config::{ProducerConfig, millis};
 use broker_core::protocol::Header;
 use broker_core::types::{PartitionIndex, Timestamp, TopicName};
 use bytes::Bytes;
+use sim_events::history::{Transformed, Uid, What};
+use sim_events::mark;
 
 use super::clock::{Clock, Sleep};
 use super::outcome::{RecordMetadata, SendError};
 use super::received::ConsumerRecord;
 use super::station::{Shared, Station};
 use super::work::Work;
-use crate::history::{Transformed, Uid, What};
-use crate::mark;
 
 /// A Kafka producer, like Java's `KafkaProducer`. Clones share the same producer.
 #[derive(Clone)]

@@ -6,10 +6,10 @@ use broker_core::client::consumer::{ConsumerRecord as Fetched, ConsumerRecords};
 use broker_core::protocol::{Header, Record};
 use broker_core::types::{self, LeaderEpoch, Offset, Timestamp, TimestampType};
 use bytes::Bytes;
+use sim_events::history::{PolledRecord, Uid, fingerprint};
+use sim_events::mark;
 
 use super::partition::TopicPartition;
-use crate::history::{PolledRecord, Uid, fingerprint};
-use crate::mark;
 
 /// A record that a poll returned.
 #[derive(Clone, PartialEq, Eq)]

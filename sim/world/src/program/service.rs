@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_core::random::Random;
+use sim_events::history::{ServiceCalled, SimTime, What};
+use sim_scenario::scaled::exponential;
 
 use super::clock::Clock;
 use super::received::ConsumerRecord;
 use super::station::Shared;
-use crate::history::{ServiceCalled, SimTime, What};
-use crate::scaled::exponential;
 
 /// A client of one of the scenario's simulated services.
 pub struct ServiceClient {
@@ -69,7 +69,7 @@ impl ServiceClient {
     }
 
     /// What it is like.
-    fn spec(&self) -> crate::scenario::Service {
+    fn spec(&self) -> sim_scenario::scenario::Service {
         let mut station = self.shared.lock();
         let service = station.service(&self.name).expect("it was there when this was made");
         service.spec.clone()

@@ -10,12 +10,12 @@ use broker_core::client::share::{ShareConsumer, ShareError, ShareRecord};
 use broker_core::machine::Now;
 use broker_core::protocol::{AcknowledgeType, ErrorCode};
 use broker_core::types::TopicName;
+use sim_events::history::ShareStep;
 
 use super::clock::Clock;
 use super::outcome::{AcknowledgeError, CommitError};
 use super::received::ConsumerRecord;
 use super::station::Shared;
-use crate::history::ShareStep;
 
 /// A handle on a member of a share group, like Java's `KafkaShareConsumer`.
 ///

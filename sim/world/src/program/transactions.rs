@@ -6,12 +6,12 @@ use std::task::Poll;
 use broker_core::client::producer::TransactionError;
 use broker_core::protocol::ErrorCode;
 use broker_core::types::Offset;
+use sim_events::history::Decision;
 
 use super::consumer::GroupMetadata;
 use super::partition::TopicPartition;
 use super::producer::ProducerClient;
 use super::station::Call;
-use crate::history::Decision;
 
 /// The calls of a producer with a `transactional.id`, as in the Java client. Each waits for at most `max.block.ms`, and
 /// [`TransactionError`] says what to do when it fails.

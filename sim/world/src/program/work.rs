@@ -2,10 +2,11 @@
 
 use core::ops::Range;
 
+use sim_events::history::{ProcessEnded, ProcessOutcome, Processing, ShareEvent, ShareStep, What};
+
 use super::hop;
 use super::received::ConsumerRecord;
 use super::station::Shared;
-use crate::history::{ProcessEnded, ProcessOutcome, Processing, ShareEvent, ShareStep, What};
 
 /// One attempt to process a record. It begins with [`super::Env::process`], and ends with [`Work::done`] or
 /// [`Work::end`].

@@ -11,8 +11,7 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedSet;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
-
-use crate::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
+use sim_events::history::{At, Entry, Link, Neglect, Observer, SimTime, Traffic, Uid, What};
 
 /// A short trial fits in the processor's cache, and a large batch would evict it. The state of a long one evicts the code
 /// instead, which each batch has to load again. So the size doubles after this many full batches.

@@ -4,12 +4,10 @@ use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{self, Event, QuorumRole};
 use broker_core::types::acl::WILDCARD;
 use broker_core::types::{LeaderEpoch, MemberId, NodeId, Offset, Reassignment, TopicId, TopicName, TopicPartition};
-
-use crate::faults::Assignment;
+use sim_scenario::faults::Assignment;
 
 /// A partition in the committed metadata.
 #[derive(Clone, Debug)]
-#[allow(missing_docs)] // Kafka's terms
 pub struct PartitionState {
     pub topic: String,
     pub partition: i32,

@@ -2,9 +2,10 @@
 
 use core::ops::Range;
 
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{Autoscale, WorkerGroup};
+
 use super::scaler::Scaler;
-use crate::history::SimTime;
-use crate::scenario::{Autoscale, WorkerGroup};
 
 pub(super) struct Deployment<'a> {
     pub workers: &'a WorkerGroup,

@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::history::SimTime;
+use sim_events::history::SimTime;
+
 use crate::program::driver::{Pause, Step};
 
 /// The drivers of all clients that have one, and which of them have a reason for a step.

@@ -12,7 +12,10 @@ use broker_core::sorted::SortedMap;
 use broker_core::types::{Endpoint, Listener, NodeId, TopicName};
 use reports::details::SlowShutdown;
 use reports::numbers::counted;
-use sim_history::units::{show_count, show_size};
+use reports::units::{show_count, show_size};
+use sim_events::clocks::{EPOCH, NodeClocks};
+use sim_events::history::{NOWHERE, Observer, SimTime};
+use sim_scenario::scenario::{Scenario, cost};
 
 use super::backlog::Backlog;
 use super::cluster::Cluster;
@@ -32,15 +35,11 @@ use super::usage::Usage;
 use super::watch::Watch;
 use super::{ColdStart, End, NodeFactory, Report, Setup, server_name, servers};
 use crate::address;
-use crate::clocks::{EPOCH, NodeClocks};
 use crate::gauge::{self, Gauge};
-use crate::history::{NOWHERE, Observer, SimTime};
 use crate::panics::Panic;
 use crate::program::station::{Client, Running, Shared, SleeperId, Station};
 use crate::program::{Cast, Role};
 use crate::running::During;
-use crate::scenario::Scenario;
-use crate::scenario::cost;
 
 /// How often the observer is asked whether the healed cluster has settled.
 const SETTLE_INTERVAL: Duration = Duration::from_millis(100);

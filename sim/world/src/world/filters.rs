@@ -1,10 +1,10 @@
 //! Filters that messages pass before they are sent, and the messages that faults hold.
 
 use broker_core::protocol::{ErrorCode, HeartbeatResponse, Response};
+use sim_scenario::faults::{Fate, Filter, Passing, PassingBytes};
 
 use super::network::{Body, Connection, Direction, Message, Route};
 use super::segment::Segment;
-use crate::faults::{Fate, Filter, Passing, PassingBytes};
 
 /// The filters of all faults.
 #[derive(Default)]

@@ -7,20 +7,19 @@ use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, Timestamp};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use sim_history::disks::DiskEvent;
-use sim_history::requests::RequestResult;
+use sim_events::clocks::NodeClocks;
+use sim_events::disks::DiskEvent;
+use sim_events::history::{At, Printed, SimTime, ThreadStall};
+use sim_events::requests::RequestResult;
+use sim_scenario::faults::FaultPlan;
+use sim_scenario::scenario::Query;
 use sim_schemas::Registration;
 use wire::{Absences, Catalog, Session};
 
-use super::FiredFault;
 use super::cluster::PartitionState;
-use super::network;
 use super::real_brokers::{BrokerEvent, BrokerOrder, RealBrokers};
 use super::segment::{Stream, StreamEvent, StreamOrder};
-use crate::clocks::NodeClocks;
-use crate::faults::FaultPlan;
-use crate::history::{At, Printed, SimTime, ThreadStall};
-use crate::scenario::Query;
+use super::{FiredFault, network};
 
 /// The real world as a trial sees it.
 pub trait Gateway {
@@ -65,7 +64,6 @@ pub struct Site {
 
 /// What happens in the real world.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
 pub enum Arrival {
     /// A `client` opened a `connection` to a `broker`. No two connections have the same number.
     Connected {
@@ -113,7 +111,6 @@ pub enum Arrival {
 
 /// What the gateway reports of a client's authentication. It is recorded, so it has no secret.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
 pub enum Login {
     /// A SASL request with this `client_id` waits for [`Emission::LoginStep`]. All earlier requests are finished.
     Step { client_id: Option<String> },
@@ -136,7 +133,6 @@ pub enum Control {
 
 /// What the real world has to do.
 #[derive(Debug)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
 pub enum Emission {
     /// The cluster has booted. Real time starts here.
     Ready,
@@ -176,7 +172,6 @@ pub enum Emission {
 
 /// What to do to the disk of a real process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
 pub enum DiskOrder {
     /// It behaves like this from now on.
     Set(DiskState),
@@ -186,7 +181,6 @@ pub enum DiskOrder {
 
 /// How the disk of a real process behaves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct DiskState {
     /// How long a sync takes.
     pub sync_time: Duration,

@@ -15,9 +15,9 @@ use broker_core::random::Random;
 use madsim::runtime::{Handle, Runtime};
 use madsim::task::NodeId as HostId;
 use madsim::time::{Sleep, TimeHandle};
+use sim_events::history::SimTime;
 
 use super::idle::Idle;
-use crate::history::SimTime;
 use crate::program::station::{Shared, Station};
 use crate::program::{Cast, play};
 use crate::running;

@@ -5,6 +5,7 @@ use broker_core::machine::{Input, Now};
 use broker_core::random::Random;
 use broker_core::types::DirectoryId;
 use reports::details::SlowShutdown;
+use sim_events::history::{Environment, SimTime};
 
 use super::NewNode;
 use super::engine::World;
@@ -13,7 +14,6 @@ use super::gateway::Order;
 use super::node::{Kind, Membership, State};
 use super::real_brokers::BrokerOrder;
 use super::turn::OVERLOAD;
-use crate::history::{Environment, SimTime};
 use crate::panics::Panic;
 use crate::program::Role;
 use crate::program::client::{Admin, ClientMachine};

@@ -75,21 +75,20 @@ use broker_core::random::Random;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{Directories, Listener, NodeId, TopicPartition};
 use reports::details::SlowShutdown;
+pub use sim_events::clocks::EPOCH;
+use sim_events::history::{Observer, SimTime};
+use sim_scenario::faults::FaultPlan;
+use sim_scenario::scenario::{Cluster, Scenario};
+pub use wire::Absence;
 
 use crate::address;
 use crate::codec_time::CODECS;
-use crate::faults::FaultPlan;
 use crate::gauge::Gauge;
-use crate::history::{Observer, SimTime};
 use crate::program::{OwnProgram, cast};
-use crate::scenario::{Cluster, Scenario};
-
-pub use crate::clocks::EPOCH;
 pub use cold_start::ColdStart;
 pub use disk::Disk;
 pub use pingpong::ping_pong;
 pub use usage::Usage;
-pub use wire::Absence;
 
 /// What is run.
 pub struct Setup<'a> {
@@ -173,7 +172,6 @@ pub fn run<O: Observer>(setup: Setup<'_>, observer: O) -> (Report, O) {
 }
 
 /// The same, with programs of a user besides those of the scenario.
-#[doc(hidden)]
 pub fn run_with<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer: O) -> (Report, O) {
     let cast = cast(setup.scenario, own);
     let node_factory = brokers(setup.scenario);
@@ -182,13 +180,11 @@ pub fn run_with<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer:
 
 /// What people call each node of `scenario`: `broker 1`, `controller 1`, `<group>/<number>`; further clients of one
 /// program have its name with a word more.
-#[must_use]
 pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
     names_with(scenario, &[])
 }
 
 /// The same, with the programs of a user.
-#[doc(hidden)]
 pub fn names_with(scenario: &Scenario, own: &[OwnProgram]) -> SortedMap<NodeId, String> {
     let servers = servers(&scenario.cluster)
         .into_iter()
@@ -263,7 +259,6 @@ fn voters(cluster: &Cluster) -> Vec<NodeId> {
 }
 
 /// All servers of a cluster, brokers first, and the parts they play.
-#[doc(hidden)]
 pub fn servers(cluster: &Cluster) -> Vec<(NodeId, Roles)> {
     let voters = voters(cluster);
     let brokers = cluster.broker_nodes().into_iter().map(|id| match voters.contains(&id) {

@@ -12,15 +12,15 @@ use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ClientId, Listener, NodeId};
+use sim_events::history::Neglect;
+use sim_scenario::faults::Trouble;
+use sim_scenario::scenario;
 use smallvec::SmallVec;
 
 pub(super) use super::segment::Direction;
 use super::segment::{Payload, Segment};
 use super::sockets::{Sockets, Window};
-use crate::faults::Trouble;
-use crate::history::Neglect;
 use crate::program::station::SocketBuffers;
-use crate::scenario;
 
 /// Names a connection among all of a trial; also its number at the server.
 pub(super) type Connection = u32;

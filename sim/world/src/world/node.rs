@@ -8,6 +8,11 @@ use broker_core::disk::{DiskError, DiskOp, FileName};
 use broker_core::machine::{Input, Instant, Machine};
 use broker_core::random::Random;
 use broker_core::types::{Directories, NodeId, Offset, TopicPartition};
+use sim_events::clocks::NodeClocks;
+use sim_events::history::Environment;
+use sim_scenario::faults::Drift;
+use sim_scenario::scaled::log_normal;
+use sim_scenario::scenario::Hardware;
 
 use super::append_stall::AppendStall;
 use super::cores::Cores;
@@ -17,12 +22,7 @@ use super::event::DiskDone;
 use super::network::Connection;
 use super::page_cache::PageCache;
 use super::usage::Usage;
-use crate::clocks::NodeClocks;
-use crate::faults::Drift;
-use crate::history::Environment;
 use crate::program::client::ClientMachine;
-use crate::scaled::log_normal;
-use crate::scenario::Hardware;
 
 /// A node.
 pub(super) struct Node {
@@ -473,10 +473,10 @@ impl Costs {
 #[cfg(test)]
 mod tests {
     use broker_core::random::Random;
+    use sim_events::clocks::EPOCH;
+    use sim_events::history::SimTime;
 
     use super::*;
-    use crate::clocks::EPOCH;
-    use crate::history::SimTime;
 
     #[test]
     fn moving_deadlines_set_few_alarms() {

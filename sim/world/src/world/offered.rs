@@ -5,10 +5,9 @@
 use std::collections::BTreeMap;
 
 use reports::account::Cause;
-use sim_history::history::OfferedLoad;
+use sim_events::history::{OfferedLoad, SimTime};
 
 use super::engine::World;
-use crate::history::SimTime;
 use crate::program::Role;
 
 const SECOND: u64 = 1_000_000_000;

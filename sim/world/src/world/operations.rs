@@ -1,11 +1,11 @@
 //! Planned work on a running cluster: brokers join and leave, and partitions move.
 
 use broker_core::types::NodeId;
+use sim_events::history::Environment;
+use sim_scenario::faults::{Assignment, Member, Procedure};
 
 use super::engine::World;
 use super::node::Membership;
-use crate::faults::{Assignment, Member, Procedure};
-use crate::history::Environment;
 use crate::program::client::Move;
 
 impl World<'_> {

@@ -8,16 +8,15 @@ use broker_core::protocol::{EndQuorumEpochRequest, EndQuorumEpochResponse, Error
 use broker_core::random::Random;
 use broker_core::trace::Event;
 use broker_core::types::{LeaderEpoch, Listener, NodeId};
+use sim_events::history::{At, Entry, Observer};
+use sim_scenario::scenario::{Cluster, Hardware, Limits, Network, Scenario};
 
 use super::{End, NewNode, Setup, engine};
 use crate::address;
-use crate::history::{At, Entry, Observer};
 use crate::program::cast;
-use crate::scenario::{Cluster, Hardware, Limits, Network, Scenario};
 
 /// Sends about `messages` requests and responses between two nodes, hashed into the digest like any others, and
 /// returns how many were delivered.
-#[must_use]
 pub fn ping_pong(messages: u64) -> u64 {
     let mut scenario = bare_scenario(2);
     scenario.duration = Duration::from_secs(u64::from(u32::MAX));

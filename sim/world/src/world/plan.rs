@@ -2,14 +2,14 @@
 
 use core::time::Duration;
 
-use super::FiredFault;
 use broker_core::types::NodeId;
+use sim_events::history::SimTime;
+use sim_scenario::faults::{FaultPlan, Lasting, PlannedFault, Target};
 
+use super::FiredFault;
 use super::event::WorldEvent;
 use super::filters::Filters;
 use super::queue::Queue;
-use crate::faults::{FaultPlan, Lasting, PlannedFault, Target};
-use crate::history::SimTime;
 use crate::program::client::commands::Outcome;
 
 /// The plan and what has become of it.

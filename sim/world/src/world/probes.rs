@@ -4,8 +4,7 @@ use broker_core::protocol::RecordBatch;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{Offset, ProducerId, TopicPartition};
 use codecs::CODECS;
-
-use crate::mark;
+use sim_events::mark;
 
 #[derive(Default)]
 pub(super) struct Probes {

@@ -9,14 +9,12 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{ClientId, NodeId, TopicName};
+use sim_events::history::SimTime;
 
 use super::NodeFactory;
-use crate::history::SimTime;
 
 /// What the gateway reports. A `link` is the world's number for a client's connection to a node.
 #[derive(Clone, Debug, Hash)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
-#[non_exhaustive]
 pub enum BrokerEvent {
     /// A real client has sent a `request` on its `connection`. The gateway keeps the bytes under this `id`.
     Requested {
@@ -42,7 +40,6 @@ pub enum BrokerEvent {
 
 /// What the gateway has to do.
 #[derive(Debug)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
 pub enum BrokerOrder {
     /// Connect to a `broker`, for a client that `is_real` or else has this `client_id`.
     Connect {

@@ -7,11 +7,11 @@ use broker_core::machine::{ConnectionId, Input, RequestId};
 use broker_core::protocol::Request;
 use broker_core::trace::{self, Event};
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName};
+use sim_events::history::{At, Entry, Environment, NOWHERE, SimTime, What};
+use sim_events::words::{Names, Words};
 
 use super::engine::World;
 use super::event::Kind;
-use crate::history::{At, Entry, Environment, NOWHERE, SimTime, What};
-use crate::words::{Names, Words};
 
 /// Emits a trace line if the trial is traced. Costs one branch if not.
 macro_rules! say {

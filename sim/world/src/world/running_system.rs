@@ -8,10 +8,10 @@ use core::time::Duration;
 use broker_core::random::Random;
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, NodeId, TopicPartition};
+use sim_events::history::SimTime;
 
 use super::engine::World;
 use super::node::Kind;
-use crate::history::SimTime;
 use crate::program::client::ClientMachine;
 
 /// How long the process of a node had been running when the trial began.

@@ -4,14 +4,14 @@
 //! Kubernetes removes the newest pods first.
 
 use broker_core::random::Random;
+use sim_events::history::{Environment, NOWHERE, Scaling, SimTime};
+use sim_scenario::faults::Target;
 
 use super::deployment::{Deployment, Slot};
 use super::engine::World;
 use super::event::{Kind, ScalingStep, WorldEvent, fold};
 use super::node::{Membership, State};
 use super::scaler::{Offsets, SYNC_PERIOD, Scaler};
-use crate::faults::Target;
-use crate::history::{Environment, NOWHERE, Scaling, SimTime};
 
 impl World<'_> {
     /// Makes spares of the workers beyond `count`, and starts the loops of their scalers.

@@ -17,8 +17,6 @@ pub enum Direction {
 
 /// What programs do on a connection.
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)] // the fields are named in the docs of the variants
-#[non_exhaustive]
 pub enum StreamEvent {
     /// A `client` begins to connect to a `port` of another, the `server`.
     Connecting { client: usize, server: usize, port: u16 },

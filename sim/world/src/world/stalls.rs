@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use broker_core::random::Random;
-
-use crate::scaled::{exponential, log_normal};
-use crate::scenario::Hardware;
+use sim_scenario::scaled::{exponential, log_normal};
+use sim_scenario::scenario::Hardware;
 
 /// How much longer than the median one stall of a hundred is. The pauses of collectors have such a tail.
 const TAIL: f64 = 10.0;

@@ -1,8 +1,9 @@
 //! Trial's own clients ([`crate::program::driver`]) take their steps in the world's loop.
 
+use sim_events::history::SimTime;
+
 use super::engine::World;
 use super::event::{Kind, WorldEvent};
-use crate::history::SimTime;
 
 /// More steps than these at one instant are a loop without end.
 const MOST_STEPS: u32 = 1_000_000;

@@ -6,10 +6,10 @@ use broker_core::broker::Roles;
 use broker_core::group::partition_for;
 use broker_core::random::Random;
 use broker_core::types::{NodeId, TopicName};
+use sim_scenario::faults::{Fault, Target};
 
 use super::engine::World;
 use super::node::Membership;
-use crate::faults::{Fault, Target};
 
 impl World<'_> {
     /// The nodes that a target means now; none if nobody knows.

@@ -7,6 +7,9 @@ use broker_core::machine::{CloseReason, ConnectionId, Input, ReplyTo, RequestId}
 use broker_core::protocol::{Request, Response};
 use broker_core::types::acl::INTERNAL_USER;
 use broker_core::types::{ClientId, Endpoint, Listener, NodeId};
+use sim_events::history::{Link, Neglect, Traffic};
+use sim_scenario::faults::Fate;
+use sim_scenario::scenario::Authorization;
 
 use super::engine::World;
 use super::event::{Delivery, WorldEvent};
@@ -15,11 +18,8 @@ use super::flows::{Flows, Flying};
 use super::network::{Body, Condition, Connection, Direction, Message, Route};
 use super::node::{Kind, State};
 use crate::address;
-use crate::faults::Fate;
-use crate::history::{Link, Neglect, Traffic};
 use crate::program::Role;
 use crate::program::station::SocketBuffers;
-use crate::scenario::Authorization;
 
 /// When the ends of a connection learn that a message was lost: TCP has then tried again a few times.
 const RETRANSMISSIONS: u64 = 1_000_000_000;

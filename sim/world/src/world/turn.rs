@@ -7,6 +7,7 @@ use broker_core::disk::{DiskError, DiskOp, DiskReply, FileName, OpId};
 use broker_core::machine::{ConnectionId, HaltReason, Input, Instant, Output};
 use broker_core::protocol::{Request, Response};
 use broker_core::types::Listener;
+use sim_events::history::{ClockChange, Environment, SimTime, Traffic};
 
 use super::cores::Admission;
 use super::disk::SyncPoint;
@@ -15,9 +16,7 @@ use super::engine::World;
 use super::event::{self, Delivery, DiskDone, Reply, WorldEvent};
 use super::network::Connection;
 use super::node::{Kind, Node, PerByte, State, Taken};
-
 use crate::codec_time;
-use crate::history::{ClockChange, Environment, SimTime, Traffic};
 use crate::program::client::ClientMachine;
 
 /// A processor or a disk that has work for longer than this holds everybody up.

@@ -5,15 +5,15 @@
 use core::time::Duration;
 
 use broker_core::client::consumer::Consumer;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{ProducerGroup, WorkerGroup};
 
 use super::cold_start::{Cause, ColdStart};
 use super::engine::World;
 use super::event::WorldEvent;
 use super::node::Membership;
-use crate::history::SimTime;
 use crate::program::Role;
 use crate::program::client::ClientMachine;
-use crate::scenario::{ProducerGroup, WorkerGroup};
 
 /// The load begins at a multiple of this many nanoseconds, so that the first interval of its series is a whole one.
 const INTERVAL: u64 = 500_000_000;

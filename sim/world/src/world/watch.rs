@@ -4,13 +4,13 @@ use broker_core::protocol::ApiKey;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{self, Event, GroupState, ReplicaRole};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
+use sim_scenario::faults::trigger::{Counted, Trigger};
+use sim_scenario::faults::{FaultPlan, PlannedFault};
 
 use super::cluster::Cluster;
 use super::network::Direction;
 use super::probes::Probes;
 use super::scaler::Offsets;
-use crate::faults::trigger::{Counted, Trigger};
-use crate::faults::{FaultPlan, PlannedFault};
 
 /// Counts what happens, for the faults that wait for it.
 #[derive(Default)]

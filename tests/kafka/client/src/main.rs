@@ -1,4 +1,9 @@
 //! Runs Kafka's Java client and Trial's model of it through the same situations, and compares them. See `README.md`.
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the Java client runs in real time"
+)]
 
 use std::fs::File;
 use std::io::{self, Write};

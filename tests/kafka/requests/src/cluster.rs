@@ -151,7 +151,6 @@ impl Cluster {
     ///
     /// # Panics
     /// If it cannot be reached or does not have brokers 1 to 3.
-    #[must_use]
     pub fn connect(bootstrap: &str) -> Cluster {
         let mut first = Connection::open(bootstrap.split(',').next().unwrap_or_default());
         let addresses = wait_for("brokers 1 to 3", || {
@@ -193,7 +192,6 @@ impl Cluster {
     }
 
     /// What the cluster advertises in ApiVersions.
-    #[must_use]
     pub fn versions(&self) -> Versions {
         let response = self.open(1).call(0, &kafka::ApiVersionsRequest::default());
         let api = |of: &Value| {
@@ -204,7 +202,6 @@ impl Cluster {
     }
 
     /// Whether share groups are enabled.
-    #[must_use]
     pub fn has_share_groups(&self) -> bool {
         let request = kafka::ApiVersionsRequest::default()
             .with_client_software_name(text(CLIENT_ID))

@@ -36,7 +36,6 @@ impl fmt::Display for Difference {
 }
 
 /// Compares responses for as long as both clusters got the same requests.
-#[must_use]
 pub fn differences(kafka: &[Observed], trial: &[Exchange]) -> Vec<Difference> {
     let mut found = Vec::new();
     for index in 0..kafka.len().max(trial.len()) {
@@ -157,7 +156,6 @@ impl Tally {
     }
 
     /// The advertised versions that were never sent. Those of SASL are left to `tests/kafka/logins`.
-    #[must_use]
     pub fn missing(&self, advertised: &Versions) -> Vec<(String, i16)> {
         let all = advertised.iter().flat_map(|(key, (min, max))| {
             let api = ApiKey::try_from(*key).map_or_else(|_| key.to_string(), |api| format!("{api:?}"));

@@ -27,7 +27,6 @@ pub struct Observed {
 
 impl Observed {
     /// What is recorded of an exchange.
-    #[must_use]
     pub fn of(exchange: &Exchange) -> Observed {
         Observed {
             api: exchange.api.clone(),
@@ -46,7 +45,6 @@ pub(crate) fn digest(exchange: &Exchange) -> u32 {
 }
 
 /// The text of a recording. Each sequence is given by its seed, and may end early.
-#[must_use]
 pub fn write(release: &str, sequences: &[(u64, &[Exchange])]) -> String {
     let mut text = format!("# Responses of Apache Kafka {release}, {HEADER}\n");
     for (seed, exchanges) in sequences {
@@ -63,9 +61,6 @@ pub fn write(release: &str, sequences: &[(u64, &[Exchange])]) -> String {
 }
 
 /// Reads a recording.
-///
-/// # Errors
-/// The line that is not of this format.
 pub fn read(text: &str) -> Result<Vec<(Sequence, Vec<Observed>)>, String> {
     let mut lines = text.lines().zip(1..);
     if !lines.next().is_some_and(|(line, _)| line.ends_with(HEADER)) {
@@ -96,7 +91,6 @@ pub fn read(text: &str) -> Result<Vec<(Sequence, Vec<Observed>)>, String> {
 
 /// Few sequences that have every version and every error of all of them. A response that may differ as a whole holds Trial to
 /// nothing, and so does not count.
-#[must_use]
 pub fn representatives<'a>(sequences: &[(u64, &'a [Exchange])]) -> Vec<(u64, &'a [Exchange])> {
     let covered_by = |exchange: &Exchange| {
         let mut tally = Tally::default();

@@ -80,7 +80,7 @@ fn output_for_one_line() -> (Stdio, UnixDatagram) {
 /// Kills a hunt after its first trial, and resumes it. Returns the `trials` that counted.
 fn killed_and_resumed(place: &Place, flags: &str, out: &str, trials: usize) -> Vec<Value> {
     let flags = format!("{flags} --out {out}");
-    let saved = || sim::hunt::Corpus::load(&place.0.join(out)).map_or(0, |corpus| corpus.trials() as usize);
+    let saved = || sim_hunt::Corpus::load(&place.0.join(out)).map_or(0, |corpus| corpus.trials() as usize);
     // A hunt prints a trial before it saves it, so it cannot save a second one, however late the kill comes.
     let (output, reader) = output_for_one_line();
     let mut command = real(place, &format!("{HUNT} {flags} --json --trials {trials}"));

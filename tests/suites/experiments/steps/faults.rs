@@ -1,6 +1,6 @@
 //! Faults, and what can be seen of nodes without a request.
 
-use sim::world::external::Control;
+use sim_world::world::external::Control;
 
 use crate::experiments::context::{Call, Outcome, listed, ok, yes_or_no};
 

@@ -10,7 +10,6 @@ use super::{Assignment, Position, Stage};
 
 /// What is to be made known of a position.
 #[derive(Debug)]
-#[must_use]
 pub(in super::super) enum Change {
     /// It moved.
     Moved(PositionReset),
@@ -20,7 +19,6 @@ pub(in super::super) enum Change {
 
 /// What an answer about a partition calls for.
 #[derive(Debug)]
-#[must_use]
 pub(in super::super) enum Outcome {
     /// It was taken over.
     Done(Option<Change>),

@@ -35,14 +35,12 @@ pub struct AssignorMember {
 }
 
 /// Whether there is an assignor of this name.
-#[must_use]
 pub fn supported(name: &AssignorName) -> bool {
     matches!(&*name.0, "range" | "roundrobin" | "sticky" | "cooperative-sticky")
 }
 
 /// Whether members keep what they own during a rebalance, and hand over in two rounds (KIP-429). A member may keep
 /// only if all of its assignors allow that.
-#[must_use]
 pub fn is_cooperative(name: &AssignorName) -> bool {
     &*name.0 == "cooperative-sticky"
 }
@@ -52,7 +50,6 @@ pub fn is_cooperative(name: &AssignorName) -> bool {
 ///
 /// Every partition of a subscribed topic goes to exactly one of the topic's subscribers, except that
 /// `cooperative-sticky` gives a partition to nobody while its former owner has still to release it.
-#[must_use]
 pub fn assign(
     name: &AssignorName,
     members: &[AssignorMember],

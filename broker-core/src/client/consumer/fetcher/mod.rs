@@ -22,7 +22,6 @@ pub(super) struct Fetcher {
 }
 
 /// What the end of a fetch calls for.
-#[must_use]
 pub(super) enum Fetched {
     /// These are to be taken over, as far as they are still [awaited](Assignment::awaiting).
     Partitions(Vec<FetchPartitionResponse>),

@@ -3,7 +3,6 @@
 use crate::protocol::ErrorCode;
 
 /// What an answer leads to.
-#[must_use]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in super::super) enum Next {
     /// To nothing by itself.

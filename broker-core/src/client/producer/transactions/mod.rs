@@ -83,26 +83,17 @@ impl Transactions {
 /// [`Producer::next_transaction_result`] within `max.block.ms`. After each of them drain [`Machine::poll`](crate::machine::Machine::poll).
 impl Producer {
     /// Gets a producer id and epoch. That fences earlier producers with the same `transactional.id`, and ends their transaction.
-    ///
-    /// # Errors
-    /// If the producer is not transactional, has failed, or is initialized already.
     pub fn init_transactions(&mut self, now: Now) -> Result<(), TransactionError> {
         self.call(now, TransactionManager::init)
     }
 
     /// Begins a transaction. This sends nothing, and has no later result.
-    ///
-    /// # Errors
-    /// Unless the producer is initialized and between two transactions.
     pub fn begin_transaction(&mut self) -> Result<(), TransactionError> {
         let transactions = self.transactions.as_mut().ok_or(TransactionError::NotTransactional)?;
         transactions.manager.begin()
     }
 
     /// Makes a group's offsets part of the transaction.
-    ///
-    /// # Errors
-    /// Unless a transaction is open and has not failed.
     pub fn send_offsets_to_transaction(
         &mut self,
         now: Now,
@@ -113,9 +104,6 @@ impl Producer {
     }
 
     /// Sends what lingers, and commits the transaction once all its sends have succeeded.
-    ///
-    /// # Errors
-    /// Unless a transaction is open and has not failed, or its commit has timed out.
     pub fn commit_transaction(&mut self, now: Now) -> Result<(), TransactionError> {
         let transactions = self.transactions.as_ref();
         let is_first_call = transactions.is_some_and(|transactions| transactions.manager.check_send().is_ok());
@@ -127,9 +115,6 @@ impl Producer {
     }
 
     /// Fails the records that were never sent, and aborts the transaction once the others have ended.
-    ///
-    /// # Errors
-    /// Unless a transaction is open, or its abort has timed out.
     pub fn abort_transaction(&mut self, now: Now) -> Result<(), TransactionError> {
         self.call(now, |manager, expires| manager.end(expires, TransactionResult::Abort))
     }
@@ -140,7 +125,6 @@ impl Producer {
     }
 
     /// The id and epoch of a transactional producer, once it is initialized.
-    #[must_use]
     pub fn transactional_identity(&self) -> Option<(ProducerId, ProducerEpoch)> {
         let identity = self.transactions.as_ref()?.manager.requester.identity?;
         Some((identity.id, identity.epoch))

@@ -6,16 +6,15 @@ use broker_core::config::{AutoOffsetReset, millis};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, FetchServed};
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::SimTime;
 
 use super::{Stall, Stalled, Survey, survey};
 use crate::deadline::{Obligations, Who, slack};
-use crate::history::SimTime;
+use crate::liveness::outages::held_up_by;
 use crate::model::reads::Stream;
 use crate::model::sends::Outcome;
 use crate::model::transactions::calls::Transaction;
 use crate::model::{Harm, Model, Partition, Scene};
-
-use crate::liveness::outages::held_up_by;
 use crate::rule::{Rule, Tier};
 use crate::verdict::{Check, Clause, Ruling};
 

@@ -2,10 +2,10 @@
 
 use broker_core::config::millis;
 use broker_core::types::{GroupEpoch, MemberId, NodeId};
+use sim_events::history::SimTime;
 
 use super::{Stall, Stalled, survey};
 use crate::deadline::{Obligations, Who};
-use crate::history::SimTime;
 use crate::kafka::Change;
 use crate::model::{Model, Scene};
 use crate::rule::{Rule, Tier};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Acks, ApiKey, ErrorCode, Request, Response};
 use broker_core::types::NodeId;
+use sim_events::history::{At, Exchange, ExchangeStep, Link, SimTime};
 
-use crate::history::{At, Exchange, ExchangeStep, Link, SimTime};
 use crate::model::share::SessionRequest;
 
 /// A client that closes its connection this soon after a request expects no response, as with PostgreSQL's Terminate.

@@ -4,9 +4,9 @@ use broker_core::protocol::Request;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{GroupId, MemberId, NodeId, Offset, TopicId, TopicPartition};
+use sim_events::history::At;
 
 use super::Reads;
-use crate::history::At;
 use crate::model::groups::owners::Owners;
 use crate::model::{Model, Partition, Scene};
 

@@ -2,8 +2,8 @@
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::NodeId;
+use sim_events::history::{Exchange, ExchangeStep};
 
-use crate::history::{Exchange, ExchangeStep};
 use crate::model::Model;
 
 #[derive(Default)]

@@ -6,9 +6,9 @@ use core::time::Duration;
 use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::types::NodeId;
 use reports::numbers::counted;
-use sim_history::disks::{ChangeKind, DiskEvent, FileChange, Undone};
+use sim_events::disks::{ChangeKind, DiskEvent, FileChange, Undone};
+use sim_events::history::{At, Environment, SimTime};
 
-use crate::history::{At, Environment, SimTime};
 use crate::model::Model;
 
 /// How many files of one power loss are named.

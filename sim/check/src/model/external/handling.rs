@@ -8,10 +8,10 @@ use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::sorted::{SortedMap, sort_by_key};
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Environment, Link, SimTime, ThreadStall};
 
 use super::calls::{Call, Calls};
 use super::spells::Spells;
-use crate::history::{At, Environment, Link, SimTime, ThreadStall};
 
 /// Every list is in the order of time.
 #[derive(Default)]

@@ -2,10 +2,10 @@
 
 use broker_core::protocol::RecordBatch;
 use codecs::CODECS;
-use sim_readers::json_line::line;
+use sim_scenario::scenario::Invariant;
 
 use crate::model::{Model, Partition};
-use crate::scenario::Invariant;
+use crate::readers::json_line::line;
 
 const MAX_SIZE: usize = 256 << 20;
 

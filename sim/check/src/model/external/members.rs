@@ -8,9 +8,9 @@ use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{Event, PartitionsAssigned, PartitionsRevoked};
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId, PartitionIndex, TopicId, TopicName, TopicPartition};
+use sim_events::history::At;
 
 use super::{Derived, Output};
-use crate::history::At;
 use crate::model::Scene;
 
 #[derive(Default)]

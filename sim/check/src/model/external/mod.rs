@@ -25,11 +25,11 @@ use broker_core::protocol::{RecordBatch, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::{Event, ReplicaRole};
 use broker_core::types::{NodeId, Offset, Timestamp, TopicPartition};
-use sim_readers::matcher::Matcher;
+use sim_events::history::{At, Entry, Environment, Link, Listing, What};
 
 use super::{Model, Scene};
 use crate::contract::Contract;
-use crate::history::{At, Entry, Environment, Link, Listing, What};
+use crate::readers::matcher::Matcher;
 pub(crate) use calls::first_error;
 pub use calls::{Call, Calls, Ending, Operation, Progress};
 pub use claims::{Claim, Claims};

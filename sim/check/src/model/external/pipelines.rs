@@ -7,14 +7,14 @@ use broker_core::digest::digest_of;
 use broker_core::protocol::Record;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, Offset, ProducerId, TopicId};
+use sim_events::history::{At, Listing, Uid};
+use sim_scenario::scenario::{Pipeline, origin_of_ids};
 use sim_schemas::Registry;
 
-use crate::history::{At, Listing, Uid};
 use crate::model::transactions::Status;
 use crate::model::{Model, Partition};
-use crate::scenario::{Pipeline, origin_of_ids};
-use sim_readers::ids::{Id, value_with};
-use sim_readers::matcher::{Matcher, ambiguity};
+use crate::readers::ids::{Id, value_with};
+use crate::readers::matcher::{Matcher, ambiguity};
 
 pub struct Pipelined {
     pub spec: Pipeline,

@@ -8,9 +8,9 @@ use broker_core::protocol::{FetchPartitionResponse, RecordBatch, Request, Respon
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset, TopicId, TopicPartition};
 use codecs::CODECS;
+use sim_events::history::{At, Link, PolledRecord, SimTime, Uid, What};
 
 use super::handling::Delivery;
-use crate::history::{At, Link, PolledRecord, SimTime, Uid, What};
 use crate::model::transactions::Status;
 use crate::model::{Model, Scene};
 

@@ -9,9 +9,9 @@ use std::collections::VecDeque;
 use broker_core::protocol::{ErrorCode, OffsetSpec, Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, NodeId, Offset, TopicPartition};
+use sim_events::history::{At, SimTime};
 
 use super::Reads;
-use crate::history::{At, SimTime};
 use crate::model::{Model, Partition, Scene};
 use crate::verdict::Clause;
 

@@ -5,10 +5,10 @@ use core::time::Duration;
 
 use broker_core::sorted::{SortedSet, sort_by_key};
 use broker_core::types::NodeId;
+use sim_events::history::{Environment, SimTime};
 
 use super::calls::{Call, Ending, Operation};
 use super::handling::{Handling, Incident};
-use crate::history::{Environment, SimTime};
 
 /// How long after a commit a program is taken to be still at work on its records.
 pub const AFTERMATH: Duration = Duration::from_secs(10);

@@ -11,15 +11,15 @@ use broker_core::protocol::{Acks, ErrorCode, ProduceRequest, ProduceResponse, Re
 use broker_core::trace::Appended;
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use codecs::CODECS;
-
-use super::{Derived, Output};
-use crate::history::{
+use sim_events::history::{
     At, Entry, Link, SendFailed, SendUnknown, SendsOk, SentRecord, TransactionNumber, Uid, What, fingerprint,
 };
+use sim_events::words;
+
+use super::{Derived, Output};
 use crate::model::sends::{Ack, Send};
 use crate::model::witness::Line;
 use crate::model::{Model, Nodes, Scene};
-use crate::words;
 
 #[derive(Default)]
 pub(crate) struct Sends {

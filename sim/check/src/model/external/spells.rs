@@ -5,8 +5,7 @@ use core::time::Duration;
 use broker_core::protocol::{ApiKey, ErrorCode};
 use broker_core::sorted::SortedMap;
 use broker_core::types::NodeId;
-
-use crate::history::SimTime;
+use sim_events::history::SimTime;
 
 /// A longer pause ends a spell.
 const PAUSE: Duration = Duration::from_secs(6);

@@ -8,9 +8,9 @@ use core::num::NonZeroU32;
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, TransactionalId};
+use sim_events::history::{At, Decision, TransactionNumber, TransactionStep, Transactional, What};
 
 use super::Output;
-use crate::history::{At, Decision, TransactionNumber, TransactionStep, Transactional, What};
 use crate::kafka::is_retriable;
 use crate::model::Scene;
 

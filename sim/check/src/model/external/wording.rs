@@ -1,12 +1,12 @@
 //! Puts calls and incidents into words.
 
 use broker_core::types::{MemberId, NodeId, TopicId, TopicName, TopicPartition};
+use reports::units::show_seconds;
+use sim_events::history::{Environment, What};
+use sim_events::words::{Names, Words, error_name};
 
 use super::calls::{Call, Ending, Operation, Progress};
-use crate::history::{Environment, What};
 use crate::model::Model;
-use crate::units::show_seconds;
-use crate::words::{Names, Words, error_name};
 
 #[derive(Clone, Copy)]
 pub struct Wording<'a>(pub(crate) &'a Model);

@@ -8,15 +8,15 @@ use broker_core::trace::{
     Event, OffsetCommitted, OffsetDeleted, OffsetExpired, PartitionsLost, PartitionsRevoked, PositionReset, ResetCause,
 };
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, TopicPartition};
+use sim_events::history::{
+    At, CommitEnded, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought,
+};
 
 use super::Groups;
 use super::coordinators::Term;
 use super::offsets::{OffsetCommit, OperatorReset};
 use super::work::Flags;
 use crate::client_libraries::{poll_limit, reset_policy};
-use crate::history::{
-    At, CommitEnded, Environment, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SimTime, Sought,
-};
 use crate::model::names::error_text;
 use crate::model::witness::{Noted, OfGroup};
 use crate::model::{Harm, Model, Scene};

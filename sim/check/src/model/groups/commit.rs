@@ -5,10 +5,10 @@
 
 use broker_core::trace::OffsetCommitted;
 use broker_core::types::{GroupEpoch, GroupId, MemberId, NodeId};
+use sim_events::history::At;
 
 use super::coordinators::Term;
 use super::offsets::OffsetCommit;
-use crate::history::At;
 use crate::model::{Model, Scene};
 
 /// What the facts of one commit have in common. Any other fact that can change a group discards it.

@@ -5,9 +5,9 @@
 
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Offset, TopicPartition};
+use sim_events::history::{At, Entry, Hop, SimTime, Uid};
 
 use super::work::Flags;
-use crate::history::{At, Entry, Hop, SimTime, Uid};
 use crate::model::Model;
 use crate::model::nodes::Nodes;
 use crate::model::sends::Send;

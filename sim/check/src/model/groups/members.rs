@@ -6,9 +6,9 @@
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::{GroupChanged, GroupState, MemberChanged, MemberRemoved, RemovalCause};
 use broker_core::types::{GroupEpoch, GroupInstanceId, MemberId, NodeId, TopicPartition};
+use sim_events::history::{At, SimTime};
 
 use super::coordinators::Term;
-use crate::history::{At, SimTime};
 
 #[derive(Default)]
 pub(crate) struct Members {

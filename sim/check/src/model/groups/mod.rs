@@ -25,10 +25,10 @@ use broker_core::sorted::{IndexedMap, SortedMap, SortedSet};
 use broker_core::trace::{GroupState, OffsetCommitted};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, PartitionIndex, TopicPartition};
 use reports::record::GroupTotals;
+use sim_events::history::{At, SimTime};
 
 use crate::client_libraries::{commits_on_delivery, rebalance_timeout};
 use crate::contract::Contract;
-use crate::history::{At, SimTime};
 use crate::kafka::Change;
 use crate::model::nodes::Nodes;
 use crate::model::witness::Notes;

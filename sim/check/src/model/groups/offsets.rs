@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::At;
 
 use super::coordinators::Term;
-use crate::history::At;
 use crate::model::Model;
 use crate::model::mirror::{Batch, count_below};
 use crate::model::witness::Line;

@@ -3,9 +3,9 @@
 use broker_core::sorted::{IndexedMap, SortedMap, sort_by_key};
 use broker_core::trace::PartitionsAssigned;
 use broker_core::types::{MemberId, NodeId, TopicPartition};
+use sim_events::history::{At, SimTime};
 use smallvec::SmallVec;
 
-use crate::history::{At, SimTime};
 use crate::model::Scene;
 use crate::model::nodes::Nodes;
 
@@ -33,7 +33,6 @@ pub(crate) struct Owner {
 }
 
 /// A time in which a node owned a partition.
-#[non_exhaustive]
 pub struct Tenure {
     /// The partition.
     pub partition: TopicPartition,

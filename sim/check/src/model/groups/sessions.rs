@@ -5,9 +5,9 @@ use core::time::Duration;
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{AssignorName, GroupEpoch, GroupId, MemberId, NodeId, TopicName};
+use sim_events::history::SimTime;
 
 use super::{Group, Groups};
-use crate::history::SimTime;
 
 pub(crate) type Sessions = SortedMap<MemberId, Session>;
 

@@ -2,11 +2,11 @@
 
 use broker_core::trace::{Event, ResetCause};
 use broker_core::types::TopicPartition;
+use sim_events::words;
 
 use super::Group;
 use crate::model::witness::{Noted, OfGroup};
 use crate::model::{Model, Scene};
-use crate::words;
 
 impl Model {
     /// Adds an event of the scene's node to a group's notes. Without `partitions` it is about the whole group.

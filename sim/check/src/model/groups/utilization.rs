@@ -7,8 +7,8 @@ use core::time::Duration;
 
 use broker_core::sorted::IndexedMap;
 use broker_core::types::{NodeId, TopicPartition};
+use sim_events::history::{At, SimTime};
 
-use crate::history::{At, SimTime};
 use crate::model::clients::BUSY;
 use crate::model::disturbances::slack;
 

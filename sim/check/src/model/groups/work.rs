@@ -6,9 +6,9 @@ use broker_core::config::IsolationLevel;
 use broker_core::row;
 use broker_core::sorted::{IndexedMap, SortedSet};
 use broker_core::types::{NodeId, Offset, TopicPartition};
-use sim_history::sparse::SparseVec;
+use sim_events::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
+use sim_events::sparse::SparseVec;
 
-use crate::history::{At, PolledRecord, ProcessOutcome, Processing, Uid};
 use crate::model::Partition;
 use crate::model::ledger::Ledger;
 use crate::model::records::Stage;

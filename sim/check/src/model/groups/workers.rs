@@ -5,10 +5,10 @@ use core::time::Duration;
 use broker_core::config::ProducerConfig;
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{GroupId, NodeId};
+use sim_events::history::{Scaling, SimTime};
+use sim_scenario::scenario::WorkerGroup;
 
 use crate::contract::Contract;
-use crate::history::{Scaling, SimTime};
-use crate::scenario::WorkerGroup;
 
 pub(crate) struct Workers {
     pub all: Vec<WorkerGroup>,

@@ -8,12 +8,12 @@ use broker_core::trace::{
     ShareRecordKind, ShareStateWritten,
 };
 use broker_core::types::{GroupId, Offset, TopicPartition};
+use sim_events::history::{At, ProcessOutcome, ShareEvent, ShareStep, SimTime};
 
 use super::leader::{InFlight, Leader};
 use super::messages::offsets;
 use super::record::{Action, Record};
 use super::stored::{Stored, is_committed, states};
-use crate::history::{At, ProcessOutcome, ShareEvent, ShareStep, SimTime};
 use crate::model::{Harm, Model, Scene};
 use crate::verdict::{Ruling, Weakness};
 

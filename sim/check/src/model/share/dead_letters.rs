@@ -4,10 +4,10 @@ use broker_core::protocol::{Header, RecordBatch};
 use broker_core::trace::Appended;
 use broker_core::types::{GroupId, Offset, TopicPartition};
 use codecs::CODECS;
+use sim_events::history::Uid;
+use sim_events::mark;
 
 use super::record::Action;
-use crate::history::Uid;
-use crate::mark;
 use crate::model::{Model, Scene};
 
 pub(crate) struct DeadLetter {

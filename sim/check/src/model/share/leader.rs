@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use broker_core::protocol::RecordState;
 use broker_core::trace::{RecordCause, RecordsChanged};
 use broker_core::types::{LeaderEpoch, MemberId, Offset};
+use sim_events::history::{At, SimTime};
 
 use super::messages::offsets;
-use crate::history::{At, SimTime};
 
 pub(crate) struct Leader {
     /// The run of its process.

@@ -2,8 +2,7 @@
 
 use broker_core::protocol::{AcknowledgementBatch, ErrorCode, Request, Response, ShareSessionEpoch};
 use broker_core::types::{GroupId, MemberId, Offset, TopicPartition};
-
-use crate::history::{Link, SimTime};
+use sim_events::history::{Link, SimTime};
 
 /// A request about a share group, with its response.
 #[derive(Clone, Copy)]

@@ -18,10 +18,10 @@ use std::collections::BTreeSet;
 
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupId, LeaderEpoch, MemberId, NodeId, Offset, TopicName, TopicPartition};
+use sim_events::history::{At, SimTime};
+use sim_scenario::scenario::WorkerGroup;
 
 use super::{Model, Nodes, Partition};
-use crate::history::{At, SimTime};
-use crate::scenario::WorkerGroup;
 pub(crate) use dead_letters::DeadLetter;
 pub(crate) use leader::{InFlight, Leader};
 pub(crate) use messages::{SessionRequest, ShareExchange, acknowledge_result, is_share_request, offsets};

@@ -4,12 +4,12 @@ use broker_core::protocol::{AcknowledgeType, AcknowledgementBatch, RecordState};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::RecordCause;
 use broker_core::types::{GroupEpoch, GroupId, LeaderEpoch, NodeId, Offset, TopicPartition};
+use sim_events::history::{At, SimTime};
 
 use super::leader::Leader;
 use super::messages::offsets;
 use super::record::{Action, Ending, Record, is_finished};
 use super::stored::Stored;
-use crate::history::{At, SimTime};
 use crate::model::records::Committed;
 use crate::model::{Evidence, Harm, Model, Nodes, Notes, Partition, Scene, grown};
 use crate::verdict::{Check, Count, Ruling, Unit, Weakness};

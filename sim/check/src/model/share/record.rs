@@ -3,8 +3,8 @@
 use broker_core::protocol::{AcknowledgeType, RecordState};
 use broker_core::trace::RecordCause;
 use broker_core::types::{LeaderEpoch, NodeId, Offset};
+use sim_events::history::{At, SimTime};
 
-use crate::history::{At, SimTime};
 use crate::model::Nodes;
 use crate::model::witness::Line;
 
@@ -64,7 +64,6 @@ pub(crate) enum Action {
 
 /// Why a share group will not receive a record again.
 #[derive(Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum Ending {
     Accepted,
     Rejected,

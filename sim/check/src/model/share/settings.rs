@@ -7,8 +7,8 @@ use broker_core::config::{AutoOffsetReset, IsolationLevel, Properties, millis};
 use broker_core::sorted::SortedMap;
 use broker_core::trace::GroupOverridesChanged;
 use broker_core::types::{GroupId, NodeId, Offset};
+use sim_events::history::SimTime;
 
-use crate::history::SimTime;
 use crate::model::{Model, Scene};
 
 #[derive(Clone, Copy)]

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use broker_core::protocol::{RecordState, StateBatch};
 use broker_core::trace::{ShareRecordKind, ShareStateWritten};
 use broker_core::types::{LeaderEpoch, Offset, StateEpoch};
+use sim_events::history::SimTime;
 
 use super::messages::offsets;
-use crate::history::SimTime;
 use crate::model::Ledger;
 
 /// One partition of the state topic.

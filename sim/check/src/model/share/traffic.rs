@@ -5,11 +5,11 @@ use broker_core::protocol::{
     AcknowledgeType, ErrorCode, Request, Response, ShareFetchPartitionResponse, ShareGroupHeartbeatRequest,
 };
 use broker_core::types::{GroupId, MemberId};
+use sim_events::history::SimTime;
 
 use super::messages::{SessionRequest, ShareExchange, acknowledge_result, offsets};
 use super::record::{Action, Confirmation, Ending};
 use super::{Member, Shares};
-use crate::history::SimTime;
 use crate::model::{Model, Scene};
 
 impl Shares {

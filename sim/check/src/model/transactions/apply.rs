@@ -7,11 +7,11 @@ use broker_core::trace::{
 use broker_core::types::{
     LeaderEpoch, NodeId, Offset, ProducerId, TopicId, TopicName, TopicPartition, TransactionalId,
 };
+use sim_events::history::{Decision, SentRecord, SimTime, TransactionNumber, TransactionStep, Transactional};
 
 use super::OffsetWrite;
 use super::calls::{SentOffset, Transaction};
 use super::ids::{Id, Write, is_fencing};
-use crate::history::{Decision, SentRecord, SimTime, TransactionNumber, TransactionStep, Transactional};
 use crate::model::{Harm, Model, Scene};
 use crate::verdict::Clause;
 

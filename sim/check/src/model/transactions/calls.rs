@@ -1,12 +1,12 @@
 //! The transactions of applications: what each sent, and what its producer was told.
 
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use sim_events::history::{At, Decision, TransactionNumber};
+use sim_events::words;
 
 use super::Status;
-use crate::history::{At, Decision, TransactionNumber};
 use crate::model::witness::Line;
 use crate::model::{Model, Nodes};
-use crate::words;
 
 /// A transaction as its application began it.
 pub(crate) struct Transaction {

@@ -4,11 +4,11 @@ use core::ops::RangeInclusive;
 
 use broker_core::trace::TransactionCause;
 use broker_core::types::{NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition};
+use sim_events::history::{At, Decision, SimTime};
 
 use super::calls::{Part, Transaction};
 use super::ids::{Id, Write};
 use super::{OffsetWrite, Span};
-use crate::history::{At, Decision, SimTime};
 use crate::kafka::Change;
 use crate::model::{Extent, Harm, Model, Partition};
 use crate::verdict::{Clause, Ruling};

@@ -5,11 +5,11 @@ use broker_core::protocol::ErrorCode;
 use broker_core::sorted::partition_point_near_end;
 use broker_core::trace::{TransactionCause, TransactionEntry, TransactionPhase};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use sim_events::history::{At, Decision};
+use sim_events::words;
 
-use crate::history::{At, Decision};
 use crate::model::witness::{Line, Note, Noted};
 use crate::model::{Commit, Mirror, Nodes, Partition, count_below};
-use crate::words;
 
 /// One transactional id.
 pub(crate) struct Id {

@@ -13,10 +13,10 @@ mod strays;
 
 use broker_core::sorted::{SortedMap, SortedSet, partition_point_near_end};
 use broker_core::types::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicPartition, TransactionalId};
+use sim_events::history::{At, TransactionNumber, Transformed, Uid};
 
 pub(crate) use super::transaction_index::{Marker, Span, Status};
 use super::{Model, Nodes, Partition};
-use crate::history::{At, TransactionNumber, Transformed, Uid};
 use crate::verdict::Clause;
 pub(crate) use apply::refused_producers;
 use calls::{SentOffset, Transaction};

@@ -3,10 +3,10 @@
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedSet;
 use broker_core::trace::{TransactionCause, TransactionPhase};
+use sim_events::history::SimTime;
 
 use super::calls::Transaction;
 use super::ids::{Id, Write};
-use crate::history::SimTime;
 use crate::kafka::Change;
 use crate::model::sends::{Outcome, Send};
 use crate::model::{Extent, Harm, Model, Nodes};

@@ -1,9 +1,9 @@
 //! When a coordinator's memory must equal its log.
 
 use broker_core::trace::TransactionEntry;
+use sim_events::history::SimTime;
 
 use super::ids::{Id, Write};
-use crate::history::SimTime;
 use crate::model::{Model, Nodes, ReplicaRef};
 
 /// The state of a transactional id on its current coordinator, which has no append for it pending or failed.

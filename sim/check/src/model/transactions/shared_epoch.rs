@@ -7,9 +7,9 @@
 use broker_core::protocol::{Request, Response};
 use broker_core::trace::TransactionCause;
 use broker_core::types::{ProducerEpoch, ProducerId, TransactionResult, TransactionVersion};
+use sim_events::history::Decision;
 
 use super::ids::Write;
-use crate::history::Decision;
 use crate::model::{Harm, Model, Scene};
 use crate::verdict::Weakness;
 

@@ -2,10 +2,10 @@
 //! zombie.
 
 use broker_core::trace::TxnOffsetApplied;
+use sim_events::history::{At, Decision};
 
 use super::OffsetWrite;
 use super::calls::{SentOffset, Transaction};
-use crate::history::{At, Decision};
 use crate::model::{Harm, Model, Scene};
 use crate::verdict::Clause;
 

@@ -7,9 +7,9 @@ use broker_core::config::millis;
 use broker_core::machine::RequestId;
 use broker_core::protocol::{Acks, ApiKey, IsolationLevel, Request};
 use broker_core::types::{NodeId, TopicPartition};
+use sim_events::history::{Link, SimTime};
 use smallvec::SmallVec;
 
-use crate::history::{Link, SimTime};
 use crate::model::nodes::Nodes;
 use crate::model::{Notes, Scene, sizes};
 use crate::verdict::{Check, Ruling};

@@ -3,9 +3,9 @@
 use broker_core::protocol::{Request, Response};
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{BrokerEpoch, NodeId};
+use sim_events::history::SimTime;
 
 use super::Exchange;
-use crate::history::SimTime;
 
 #[derive(Default)]
 pub(crate) struct Heartbeats {

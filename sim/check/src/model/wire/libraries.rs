@@ -7,10 +7,10 @@ use broker_core::config::{ConsumerConfig, ProducerConfig, millis};
 use broker_core::protocol::{ApiKey, ErrorCode, Request, Response};
 use broker_core::sorted::IndexedMap;
 use broker_core::types::{GroupEpoch, GroupId, NodeId};
+use sim_events::history::{At, SimTime, What};
 
 use super::committed_epochs::CommittedEpochs;
 use super::is_routine;
-use crate::history::{At, SimTime, What};
 use crate::model::Scene;
 use crate::model::nodes::Nodes;
 

@@ -10,10 +10,10 @@ use broker_core::protocol::Response;
 use broker_core::sorted::SortedMap;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset};
+use sim_events::history::{Link, SimTime};
 
 use super::Scene;
 use super::disturbances::slack;
-use crate::history::{Link, SimTime};
 pub(crate) use connections::{Asked, Connection, Exchange};
 
 /// A fetch with this much room leaves no record out unless there is a large backlog.

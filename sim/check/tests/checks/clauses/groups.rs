@@ -1,12 +1,13 @@
 //! The clauses about consumer groups. At first w1 owns the partition, and has polled records a and b.
 
+use sim_events::checks::{Check, Clause};
+use sim_scenario::scenario::CommitMode;
+
 use super::logs::script;
 use super::{History, Kind, Pair};
 use crate::groups::{AFTER, BEFORE, BLOCKING, COPY_LOST, FORGOTTEN, LATE, ONE, OVERLOAD, POOL, RETRY};
 use crate::script::{Contract, Program, WORK, Work};
 use crate::versions::newer;
-use sim_history::verdict::{Check, Clause};
-use sim_scenario::scenario::CommitMode;
 
 const AUTO: Contract = committing(CommitMode::Auto);
 const TRANSACTIONAL: Contract = committing(CommitMode::Transaction);

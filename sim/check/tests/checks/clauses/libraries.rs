@@ -1,11 +1,11 @@
 //! The clauses about client libraries. In a near miss, the checks take the client for one that does no such thing.
 
 use broker_core::config::Library;
+use sim_events::checks::{Check, Clause};
 
 use super::{History, Kind, Pair};
 use crate::altered::Altered;
 use crate::libraries::{LEADER_CRASH, shop};
-use sim_history::verdict::{Check, Clause};
 
 /// Nearly every record is in progress at a commit.
 const COMMITTING: &str = "processing = '1s', consumer = { trial.client = 'librdkafka', auto.offset.reset = 'earliest', \

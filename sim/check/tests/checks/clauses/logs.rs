@@ -1,11 +1,12 @@
 //! The clauses about lost, repeated and misplaced records.
 
+use sim_events::checks::{Check, Clause};
+
 use super::{History, Kind, Pair};
 use crate::allowed::{CORRELATED, LEADER_CHANGE, OUTSIDE};
 use crate::eligible::{ELR, LAST_REPLICA};
 use crate::script::{Contract, PLAIN};
 use crate::{LOOSE, ONE, UNCLEAN, late_expansion};
-use sim_history::verdict::{Check, Clause};
 
 const ONE_IN_FLIGHT: Contract = Contract { in_flight: 1, ..LOOSE };
 const LOOSE_UNCLEAN: Contract = Contract {

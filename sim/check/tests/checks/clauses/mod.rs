@@ -13,11 +13,12 @@ pub(super) mod wire;
 
 use std::collections::BTreeSet;
 
+use sim_events::checks::{Check, Clause, Findings};
+
 use super::altered::{self, Altered};
 use super::script::{self, Contract};
-use super::transactions::V1;
-use super::transactions::script::{self as transactional, Cluster};
-use sim_history::verdict::{Check, Clause, Findings};
+use super::transactions::script::Cluster;
+use super::transactions::{V1, script as transactional};
 
 /// Steps of scripts end at a line break or a semicolon.
 #[derive(Clone)]

@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use broker_core::protocol::Record;
 use broker_core::trace::Event;
 use broker_core::types::Timestamp;
+use sim_check::Checks;
+use sim_events::checks::Findings;
+use sim_events::history::{At, Entry, Environment, Hop, Listing, NOWHERE, Observer, Transformed, Uid, What};
+use sim_scenario::scenario::parse::parse;
 
 use crate::script::{Step, feed_steps};
 use crate::stage;
 use crate::transactions::V1;
 use crate::transactions::script::{self, Cluster};
-use sim_check::Checks;
-use sim_history::history::{At, Entry, Environment, Hop, Listing, NOWHERE, Observer, Transformed, Uid, What};
-use sim_history::verdict::Findings;
-use sim_scenario::scenario::parse::parse;
 
 const SERVICES: &str = r#"duration = "1s"
     topics = [{ name = "orders" }, { name = "out" }]

@@ -2,12 +2,12 @@
 
 use broker_core::trace::SharePartitionChange;
 use broker_core::types::LeaderEpoch;
+use sim_events::checks::{Check, Clause};
+use sim_events::history::ShareStep;
 
 use super::{History, Kind, Pair};
 use crate::altered::Altered;
 use crate::share::{QUEUE, accept_all, change, step};
-use sim_history::history::ShareStep;
-use sim_history::verdict::{Check, Clause};
 
 /// One member stays with a leader that is cut off, whose locks expire while its successor finishes the same records.
 const DEPOSED: &str = r#"duration = "16s"

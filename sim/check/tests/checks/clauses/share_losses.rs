@@ -3,11 +3,11 @@
 use broker_core::protocol::{ErrorCode, Response};
 use broker_core::trace::{Event, ShareRecordKind};
 use broker_core::types::GroupEpoch;
+use sim_events::checks::{Check, Clause};
+use sim_events::history::{ShareStep, What};
 
 use super::{History, Kind, Pair};
 use crate::altered::{Altered, findings};
-use sim_history::history::{ShareStep, What};
-use sim_history::verdict::{Check, Clause};
 
 /// One member leaves, the group's only replica of the offsets topic is wiped, and another member joins.
 const GROUP_LOST: &str = r#"duration = "18s"

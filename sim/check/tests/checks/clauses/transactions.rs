@@ -1,9 +1,10 @@
 //! The clauses about transactions.
 
+use sim_events::checks::{Check, Clause};
+
 use super::{History, Kind, Pair};
 use crate::transactions::script::Cluster;
 use crate::transactions::{ABSORBED, DELAYED_ABORT, LATE_PRODUCE, NEWER, UNVERIFIED, V1, V2};
-use sim_history::verdict::{Check, Clause};
 
 /// A transaction of version 1 that is committed in one of its two partitions.
 const TORN: &str = "begin 0; state Ongoing 0 0,1; send x; write x 0 0; send y; write y 1 0

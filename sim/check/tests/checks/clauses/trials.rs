@@ -4,12 +4,12 @@ use broker_core::config::AutoOffsetReset;
 use broker_core::protocol::Request;
 use broker_core::trace::Event;
 use broker_core::types::Offset;
+use sim_events::checks::{Check, Clause};
+use sim_events::history::{Environment, What};
 
 use super::{History, Kind, Pair};
 use crate::altered::Altered;
 use crate::operators::{ELECTION, OTHER_OFFSET, OTHER_PARTITION, RESET};
-use sim_history::history::{Environment, What};
-use sim_history::verdict::{Check, Clause};
 
 const MISSED_MARKER: &str = include_str!("../../../../../scenarios/transactions/missed-marker.toml");
 const DEPOSED: &str = include_str!("../../../../../scenarios/transactions/deposed-coordinator.toml");

@@ -1,9 +1,10 @@
 //! The clause that allows a late ISR expansion.
 
+use sim_events::checks::{Check, Clause};
+
 use super::{History, Kind, Pair};
 use crate::late_expansion::ALLOWED;
 use crate::script::PLAIN;
-use sim_history::verdict::{Check, Clause};
 
 pub(super) fn pairs() -> Vec<Pair> {
     let overwritten = format!("{}; 3 follows; 3 cuts 1; send c; commit c; ok c@1", ALLOWED[0].script);

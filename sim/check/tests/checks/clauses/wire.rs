@@ -2,15 +2,15 @@
 
 use broker_core::trace::Event;
 use broker_core::types::NodeId;
+use sim_check::{Checks, Derived, Judged};
+use sim_events::checks::{Check, Clause, Findings};
+use sim_events::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
+use sim_scenario::scenario::parse::parse;
 use sim_world::world;
 
 use super::{History, Kind, Pair};
 use crate::altered::{judge, run};
 use crate::operators::reset_of_pipeline;
-use sim_check::{Checks, Derived, Judged};
-use sim_history::history::{At, Entry, FIRST_CLIENT, Link, Observer, Traffic};
-use sim_history::verdict::{Check, Clause, Findings};
-use sim_scenario::scenario::parse::parse;
 
 /// A service starts late, and gives each poison record an output.
 const LATE: &str = r#"duration = "5s"

@@ -1,8 +1,9 @@
 //! Counts are of distinct records, however many events show them.
 
+use sim_events::checks::Check;
+
 use super::*;
 use crate::script::judge;
-use sim_history::verdict::Check;
 
 const LATEST: &str = "
     w1 gives 0

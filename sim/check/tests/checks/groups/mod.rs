@@ -8,13 +8,13 @@ mod good;
 mod near_misses;
 
 use broker_core::config::{AutoOffsetReset, GroupProtocol};
+use sim_events::checks::Check;
+use sim_scenario::scenario::CommitMode;
 
 use super::script::{Contract, PLAIN, Program, WORK, Work, judge, steps, watch};
 use super::{BEGIN, Story, check_stories};
 pub(super) use allowed::{COPY_LOST, FORGOTTEN, OVERLOAD};
 pub(super) use broken::BROKEN;
-use sim_history::verdict::Check;
-use sim_scenario::scenario::CommitMode;
 
 /// Workers that process at least once.
 pub(super) const AFTER: Contract = Contract {

@@ -13,14 +13,14 @@ use broker_core::types::{
     BrokerEpoch, GroupEpoch, GroupId, GroupInstanceId, LeaderEpoch, MemberId, NodeId, Offset, PartitionEpoch,
     ProducerEpoch, ProducerId, Sequence, Timestamp, TopicId, TopicName, TopicPartition,
 };
-
-use super::script::{Contract, Step, steps, watch};
 use sim_check::Finish;
-use sim_history::history::{
+use sim_events::checks::Findings;
+use sim_events::history::{
     CommitEnded, CommitInvoked, Paused, PolledRecord, ProcessEnded, ProcessOutcome, Processing, SendFailed,
     SendUnknown, SendsOk, SentRecord, Sought, SoughtTo, Uid, What,
 };
-use sim_history::verdict::Findings;
+
+use super::script::{Contract, Step, steps, watch};
 
 /// Changes that leave a history as good as it was, by the beginnings of their names, and why. `+` and `-` are the next
 /// larger and smaller value, `~` another one.

@@ -7,17 +7,17 @@ use std::path::Path;
 use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
+use sim_check::Checks;
+use sim_events::history::{At, Entry, Link, Observer, Traffic};
+use sim_scenario::scenario::Scenario;
+use sim_scenario::scenario::parse::parse_sources;
+use sim_scenario::toml_file::sources::Sources;
+use sim_world::world;
 
 use super::transactions::is_of_transactions;
 use super::{mutants, of_event_in_trial};
 use crate::altered::{finish, run};
 use crate::script::Step;
-use sim_check::Checks;
-use sim_history::history::{At, Entry, Link, Observer, Traffic};
-use sim_scenario::scenario::Scenario;
-use sim_scenario::scenario::parse::parse_sources;
-use sim_scenario::toml_file::sources::Sources;
-use sim_world::world;
 
 /// In how many trials a change is tried.
 const TRIES: usize = 70;
@@ -94,7 +94,7 @@ impl Observer for Replacing<'_> {
         self.checks.segments(node, segments);
     }
 
-    fn node_congested(&mut self, at: At, node: NodeId, until: sim_history::history::SimTime) {
+    fn node_congested(&mut self, at: At, node: NodeId, until: sim_events::history::SimTime) {
         self.checks.node_congested(at, node, until);
     }
 

@@ -4,11 +4,11 @@ mod protocols;
 pub(super) mod script;
 
 use broker_core::config::KafkaVersion;
+use sim_events::checks::Clause;
 
 use super::script::found;
 use super::{unfit_witnesses, unlisted_clauses};
 use script::{Cluster, judge, steps};
-use sim_history::verdict::Clause;
 
 pub(super) const V2: Cluster = Cluster {
     version: 2,

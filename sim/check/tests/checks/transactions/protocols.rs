@@ -3,12 +3,12 @@
 use broker_core::machine::RequestId;
 use broker_core::protocol::EndTxnRequest;
 use broker_core::types::{NodeId, ProducerEpoch, ProducerId, TransactionResult, TransactionVersion};
+use sim_check::Checks;
+use sim_events::checks::Check;
+use sim_events::history::{At, Link, Traffic};
 
 use super::script::{judge_after, steps};
 use super::{DELAYED_ABORT, V2};
-use sim_check::Checks;
-use sim_history::history::{At, Link, Traffic};
-use sim_history::verdict::Check;
 
 #[test]
 fn a_delayed_end_is_allowed_only_for_the_producer_that_has_sent_an_old_request() {

@@ -49,12 +49,12 @@ use broker_core::trace::{
     self, Event, ReplicaRole, TransactionCause as Cause, TransactionEntry, TransactionPhase as Phase,
 };
 use broker_core::types::*;
+use sim_check::inspect::log_state;
+use sim_check::{Checks, Contract, Finish, Judged, TopicContract};
+use sim_events::history::*;
 
 use crate::script::{Step, feed_steps, names};
 use crate::stage::{node, number, offset, option, uid};
-use sim_check::inspect::log_state;
-use sim_check::{Checks, Contract, Finish, Judged, TopicContract};
-use sim_history::history::*;
 
 const BROKER: NodeId = NodeId(1);
 const CONSUMER: NodeId = NodeId(201);

@@ -15,7 +15,6 @@ const ONE_POLL: u64 = 500;
 section! {
     /// A group's lag on one topic.
     #[derive(Default)]
-    #[non_exhaustive]
     pub struct Lag is LAG {
         name: "described.lags",
         meaning: "a group's lag on one topic",
@@ -36,7 +35,6 @@ section! {
 
 impl Described {
     /// A sentence about the largest lags, if a group had any.
-    #[must_use]
     pub fn backlog(&self) -> Option<String> {
         let mut lags = Vec::from_iter(&self.lags);
         lags.sort_by_key(|lag| Reverse(lag.records));

@@ -7,7 +7,6 @@ use crate::toml_file::writer;
 
 /// How an import learned a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub enum How {
     /// A file has it.
     #[default]
@@ -37,7 +36,6 @@ impl Field for How {
 section! {
     /// The origin of a value. It belongs to the brokers unless it names a topic or a client.
     #[derive(Default)]
-    #[non_exhaustive]
     pub struct Origin is ORIGIN {
         name: "described.origins",
         meaning: "where a value of the brokers, a topic or a client came from",
@@ -64,7 +62,6 @@ section! {
 section! {
     /// The files of an import that a user edits.
     #[derive(Default)]
-    #[non_exhaustive]
     pub struct Imported is IMPORTED {
         name: "described.imported",
         meaning: "the files for which a drill's runbook has a patch",

@@ -3,14 +3,14 @@
 use core::time::Duration;
 
 use reports::numbers::size;
+use reports::units::show_duration;
+use sim_events::checks::Check;
 
 use super::Lint;
 use super::retention::{retention_time, roll_time};
 use crate::faults::delete_records::DeleteRecords;
 use crate::faults::delete_topic::DeleteTopic;
 use crate::scenario::{ProducerGroup, Topic, cost};
-use crate::units::show_duration;
-use crate::verdict::Check;
 
 /// What the checks hold for each record until retention deletes it, in bytes.
 const HISTORY_PER_RECORD: f64 = 170.0;

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use broker_core::config::AcksSetting;
+use reports::units::show_duration;
 
 use super::Lint;
 use super::libraries::Named;
@@ -10,7 +11,6 @@ use crate::faults::pause::Pause;
 use crate::faults::stop::Stop;
 use crate::faults::stop_in_sync::StopInSync;
 use crate::faults::{Occasions, PlannedFault, Target, Victims};
-use crate::units::show_duration;
 
 impl<'a> Lint<'a> {
     pub(super) fn faults(&mut self) {

@@ -4,12 +4,12 @@
 
 use broker_core::config::{ConsumerConfig, Library, Partitioner, ProducerConfig};
 use reports::account::Count;
+use sim_events::checks::Check;
 
 use super::Lint;
 use crate::scenario::{Keys, ProducerGroup};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::libraries::{change, name_of, title};
-use crate::verdict::Check;
 
 /// The name of a program, and the settings of its producer.
 type Writer<'a> = (&'a str, &'a ProducerConfig);
@@ -58,7 +58,6 @@ impl Lint<'_> {
 }
 
 /// How two producers hash keys, and how to make them agree.
-#[must_use]
 pub fn different_hashes(one: Writer<'_>, other: Writer<'_>) -> (String, String) {
     let hash = |(_, config): Writer<'_>| match config.partitioner_class {
         Partitioner::Murmur2 => "murmur2",
@@ -83,7 +82,6 @@ pub fn different_hashes(one: Writer<'_>, other: Writer<'_>) -> (String, String) 
 }
 
 /// What a producer does that ignores keys, and how to make it hash them.
-#[must_use]
 pub fn ignored_keys(writer: Writer<'_>) -> (String, String) {
     let difference = format!("{} deals records out in turn, whatever their keys", described(writer));
     let hint = use_hash(writer, Partitioner::Murmur2);
@@ -94,7 +92,6 @@ pub fn ignored_keys(writer: Writer<'_>) -> (String, String) {
 }
 
 /// How a consumer stops committing the record in progress.
-#[must_use]
 pub fn safe_commit_hint(config: &ConsumerConfig) -> String {
     let wanted = ConsumerConfig {
         trial_auto_offset_store: false,

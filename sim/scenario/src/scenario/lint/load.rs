@@ -1,12 +1,12 @@
 //! Warnings about a load that the readers or the hardware cannot carry.
 
 use reports::numbers::{decimal, size};
+use sim_events::checks::Check;
 
 use super::Lint;
 use crate::scenario::measures::Quantity;
 use crate::scenario::traffic::Reader;
 use crate::scenario::{ProducerGroup, Topic};
-use crate::verdict::Check;
 
 impl<'a> Lint<'a> {
     pub(super) fn load(&mut self) {

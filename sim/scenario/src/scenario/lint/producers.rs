@@ -1,11 +1,11 @@
 //! Warnings about producers.
 
 use broker_core::types::Compression;
+use reports::units::{show_count, show_duration};
 
 use super::Lint;
 use super::libraries::Named;
 use crate::scenario::{ProducerGroup, Topic};
-use crate::units::{show_count, show_duration};
 
 /// The producer estimates a record's overhead this much higher than the least that it can be.
 const ESTIMATE_MARGIN: u64 = 14;

@@ -3,6 +3,8 @@
 use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, Library};
+use reports::units::{show_count, show_duration};
+use sim_events::checks::Check;
 
 use super::Lint;
 use super::libraries::{Named, either};
@@ -10,8 +12,6 @@ use crate::faults::create_partitions::CreatePartitions;
 use crate::scenario::traffic::Reader;
 use crate::scenario::{ProducerGroup, Topic};
 use crate::toml_file::libraries::spell;
-use crate::units::{show_count, show_duration};
-use crate::verdict::Check;
 
 impl<'a> Lint<'a> {
     pub(super) fn readers(&mut self) {

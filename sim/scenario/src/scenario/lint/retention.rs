@@ -3,11 +3,11 @@
 use core::time::Duration;
 
 use broker_core::config::{AutoOffsetReset, SLOW_TIMER, TopicConfig};
+use reports::units::show_duration;
+use sim_events::checks::Check;
 
 use super::Lint;
 use crate::scenario::Topic;
-use crate::units::show_duration;
-use crate::verdict::Check;
 
 /// More than a record adds to its value in a batch of its own, in bytes, without headers.
 const MOST_OVERHEAD: u32 = 100;

@@ -1,12 +1,12 @@
 //! Warnings about share groups: settings that Kafka accepts, and that silently lose or repeat work.
 
 use broker_core::config::millis;
+use reports::units::show_duration;
 
 use super::Lint;
 use crate::nearest::nearest;
 use crate::scenario::WorkerGroup;
 use crate::scenario::groups::{DEAD_LETTER_TOPIC, LOCK_DURATION};
-use crate::units::show_duration;
 
 impl Lint<'_> {
     pub(super) fn share_groups(&mut self) {

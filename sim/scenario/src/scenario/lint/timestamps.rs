@@ -3,13 +3,13 @@
 use core::time::Duration;
 
 use broker_core::types::TimestampType;
+use reports::units::show_duration;
+use sim_events::checks::Check;
 
 use super::Lint;
 use crate::faults::clock::Clock;
 use crate::faults::{PlannedFault, Target};
 use crate::scenario::{ProducerGroup, Topic};
-use crate::units::show_duration;
-use crate::verdict::Check;
 
 /// A time in which timestamps differ from the clock of a partition leader.
 struct Skew {

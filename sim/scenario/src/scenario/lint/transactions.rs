@@ -1,6 +1,7 @@
 //! Warnings about transactions.
 
 use broker_core::config::{Behaviour, IsolationLevel, millis};
+use reports::units::show_duration;
 
 use super::Lint;
 use super::libraries::Named;
@@ -8,7 +9,6 @@ use crate::scenario::groups::ISOLATION_LEVEL;
 use crate::scenario::traffic::TransactionalGroup;
 use crate::scenario::{OnFenced, TransactionalIds};
 use crate::toml_file::libraries::{spell, title};
-use crate::units::show_duration;
 
 impl Lint<'_> {
     pub(super) fn transactions(&mut self) {

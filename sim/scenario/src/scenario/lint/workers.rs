@@ -3,6 +3,8 @@
 use core::time::Duration;
 
 use broker_core::config::GroupProtocol;
+use reports::units::{show_count, show_duration};
+use sim_events::checks::Check;
 
 use super::Lint;
 use super::libraries::{Named, either, safe_commit_hint};
@@ -10,8 +12,6 @@ use crate::scenario::measures::Quantity;
 use crate::scenario::traffic::Reader;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::toml_file::libraries::title;
-use crate::units::{show_count, show_duration};
-use crate::verdict::Check;
 
 impl<'a> Lint<'a> {
     pub(super) fn workers(&mut self) {

@@ -1,6 +1,7 @@
 //! Settings that Trial accepts and Kafka refuses.
 
 use broker_core::config::{BrokerConfig, Difference, KafkaVersion, Library, ProducerConfig};
+use reports::units::show_count;
 
 use crate::scenario::Scenario;
 use crate::scenario::validate::place;
@@ -10,7 +11,6 @@ use crate::toml_file::kafka_keys::definitions::KAFKA;
 use crate::toml_file::reader::Marks;
 use crate::toml_file::remark::Remark;
 use crate::toml_file::settings::deployable;
-use crate::units::show_count;
 
 const CLUSTER: &str = "cluster.config";
 

@@ -1,10 +1,10 @@
 //! What must hold of transactional producers and workers, and of the settings of their coordinator.
 
 use broker_core::config::ProducerConfig;
+use reports::units::show_count;
 
 use super::Judge;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
-use crate::units::show_count;
 
 /// The last epoch that a producer can get. The coordinator needs one more to fence it.
 const LAST_EPOCH: u16 = i16::MAX as u16 - 1;

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use broker_core::config::{ConsumerConfig, GroupProtocol};
 use broker_core::topic_pattern::TopicPattern;
 use broker_core::types::TopicName;
+use reports::units::{show_count, show_duration};
 
 use super::Judge;
 use crate::nearest::did_you_mean;
 use crate::scenario::{CommitMode, WorkerGroup, WorkerProgram};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::libraries::name_of;
-use crate::units::{show_count, show_duration};
 
 /// The assignors of the classic protocol.
 const CLASSIC: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];

@@ -58,7 +58,6 @@ impl Definition {
 }
 
 /// Whether `name` is `pattern`, in which one `*` stands for any text.
-#[must_use]
 pub fn matches(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
         Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),

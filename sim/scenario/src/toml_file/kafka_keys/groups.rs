@@ -24,7 +24,6 @@ pub struct Group {
 }
 
 /// The first group that has `name`.
-#[must_use]
 pub fn of(name: &str) -> Option<&'static Group> {
     let has = |group: &&Group| group.names.split(' ').any(|pattern| matches(pattern, name));
     GROUPS.iter().find(has)

@@ -64,7 +64,6 @@ pub(crate) fn is_java_only(kind: Kind, name: &str) -> bool {
 }
 
 /// The definition of a name, or of what it is an alias for.
-#[must_use]
 pub fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
     match LIBRDKAFKA.get(kind, name)? {
         alias if alias.type_name == "alias" => LIBRDKAFKA.get(kind, alias.default),
@@ -73,14 +72,12 @@ pub fn definition(kind: Kind, name: &str) -> Option<&'static Definition> {
 }
 
 /// Whether two names are those of one setting, as `acks` and `request.required.acks` are.
-#[must_use]
 pub fn are_synonyms(kind: Kind, one: &str, other: &str) -> bool {
     let resolve = |name| definition(kind, name).map_or(name, |definition| definition.name);
     resolve(one) == resolve(other)
 }
 
 /// The modelled setting that a name of librdkafka sets.
-#[must_use]
 pub fn java_setting(kind: Kind, name: &str) -> Option<&'static Setting> {
     let name = definition(kind, name)?.name;
     let renamed = RENAMED.iter().find(|(own, _)| *own == name);

@@ -8,7 +8,6 @@ use crate::toml_file::writer::changed;
 
 /// A change of a client's config that its library accepts.
 #[derive(Clone, PartialEq, Debug)]
-#[non_exhaustive]
 pub struct Change<T> {
     /// The config afterwards, with what the library derives from the change.
     pub config: T,
@@ -17,7 +16,6 @@ pub struct Change<T> {
 }
 
 /// The settings that turn `old` into `wanted`. `None` if the library lacks one of them, or refuses the result.
-#[must_use]
 pub fn change<T: KafkaSettings + Default>(old: &T, wanted: &T) -> Option<Change<T>> {
     let (_, library) = old.client()?;
     let mut settings = Vec::new();

@@ -26,7 +26,6 @@ pub(crate) use super::translation::resolve::{Given, resolve};
 pub use super::translation::{CLIENT_KEY, runs_java_client};
 
 /// The library's name in a sentence.
-#[must_use]
 pub fn title(library: Library) -> &'static str {
     match library {
         Library::Java => "Java",
@@ -39,7 +38,6 @@ pub fn title(library: Library) -> &'static str {
 }
 
 /// What the library is, and the version that its model follows.
-#[must_use]
 pub const fn description(library: Library) -> &'static str {
     match library {
         Library::Java => "Apache Kafka's client for Java, in the cluster's version",
@@ -60,7 +58,6 @@ pub const fn description(library: Library) -> &'static str {
 }
 
 /// Why the library would not create a client with this config.
-#[must_use]
 pub fn refusals<T: KafkaSettings>(config: &T) -> Vec<Refusal> {
     match config.as_client() {
         Some(Client::Producer(config)) => refusals::of_producer(config),
@@ -101,7 +98,6 @@ pub fn detect<'a>(settings: impl Iterator<Item = (&'a str, &'a str)>) -> Option<
 }
 
 /// The library whose default `client.id` this is.
-#[must_use]
 pub fn of_client_id(id: &str) -> Option<Library> {
     let starts_with_version = |rest: &str| rest.starts_with(|first: char| first.is_ascii_digit());
     if let Some(version) = id

@@ -4,11 +4,11 @@
 use core::time::Duration;
 
 use broker_core::config::{Library, millis};
+use reports::units;
 use toml::{Table, Value};
 
 use super::{Given, title};
 use crate::toml_file::settings::{Client, KafkaSettings};
-use crate::units;
 
 const FRANZ_GO_IN_FLIGHT: &str = "MaxProduceRequestsInflightPerBroker";
 /// franz-go's default of `MetadataMinAge`.

@@ -1,11 +1,11 @@
 //! The combinations of settings with which a library does not create a client.
 
 use broker_core::config::{AcksSetting, ConsumerConfig, GroupProtocol, Library, ProducerConfig};
+use reports::units::show_count;
 
 use super::{name_of, runs_java_client, spell, title, with_defaults};
 use crate::toml_file::kafka_keys::Kind;
 use crate::toml_file::settings::idempotence_conflict;
-use crate::units::show_count;
 
 const IDEMPOTENCE: &str = "enable.idempotence";
 const IN_FLIGHT: &str = "max.in.flight.requests.per.connection";
@@ -14,7 +14,6 @@ const REQUEST_TIMEOUT: &str = "request.timeout.ms";
 
 /// Why a library refuses a config.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Refusal {
     /// Java's key of the setting to point at.
     pub key: &'static str,
@@ -69,7 +68,6 @@ impl Refusals {
 }
 
 /// What the library says to configs that break each of its rules, for `trial explain`.
-#[must_use]
 pub fn sample_refusals(library: Library) -> Vec<Refusal> {
     let producer = with_defaults(&ProducerConfig::default(), library);
     let mut refusals = of_producer(&ProducerConfig {

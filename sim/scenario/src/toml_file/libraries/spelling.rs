@@ -14,7 +14,6 @@ use crate::toml_file::writer::changed;
 pub(crate) type Spelled = (&'static str, Value);
 
 /// The library's name and value for the setting of `config` with Java's `key`. `None` if the library cannot express it.
-#[must_use]
 pub fn spell<T: KafkaSettings>(config: &T, key: &str) -> Option<Spelled> {
     let (kind, library) = config.client()?;
     let table = Table::try_from(config).ok()?;

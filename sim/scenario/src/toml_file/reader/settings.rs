@@ -4,6 +4,7 @@ use core::ops::Range;
 use core::time::Duration;
 
 use broker_core::config::{GroupConfig, Library, Properties, Setting};
+use reports::units;
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, DeValue};
 
@@ -17,7 +18,6 @@ use crate::toml_file::keys::{Type, one_of};
 use crate::toml_file::libraries::{self, CLIENT_KEY, Given, names, resolve, title};
 use crate::toml_file::remark::Remark;
 use crate::toml_file::settings::{settings_sections, takes_list};
-use crate::units;
 
 /// One line of a table of settings.
 struct Entry<'a> {
@@ -31,7 +31,6 @@ struct Entry<'a> {
 
 impl Value<'_> {
     /// A table of Kafka settings over the defaults `base`, and those of the keys `known` that it gives a value.
-    #[must_use]
     pub fn settings<T: DeserializeOwned + serde::Serialize>(
         &self,
         known: &'static [&'static str],
@@ -74,7 +73,6 @@ impl Value<'_> {
     }
 
     /// A table of group configs, with their values as text, in the order of their names.
-    #[must_use]
     pub fn group_configs(&self) -> Option<Properties> {
         let DeValue::Table(table) = self.value else {
             return self.wrong("a table", "`{ \"share.auto.offset.reset\" = \"earliest\" }`");

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use reports::units;
 use toml::Spanned;
 use toml::de::{DeString, DeValue};
 
@@ -9,7 +10,6 @@ use super::{LONGEST, Named, Table, Value, join};
 use crate::nearest::did_you_mean;
 use crate::toml_file::error::Problem;
 use crate::toml_file::keys::Type;
-use crate::units;
 
 impl<'a> Value<'a> {
     /// Keeps a mistake at this value.
@@ -24,13 +24,11 @@ impl<'a> Value<'a> {
     }
 
     /// What its key takes.
-    #[must_use]
     pub fn takes(&self) -> Type {
         self.takes
     }
 
     /// The last part of the path: the key.
-    #[must_use]
     pub fn name(&self) -> &str {
         let mut parts = self.path.rsplit('.');
         parts.find(|part| part.parse::<usize>().is_err()).unwrap_or("")
@@ -40,7 +38,6 @@ impl<'a> Value<'a> {
     ///
     /// # Panics
     /// When the key's type has no table. The other readers panic likewise.
-    #[must_use]
     pub fn table(&self) -> Option<Table<'a>> {
         let section = self.of_type(Type::section);
         match self.value {
@@ -62,7 +59,6 @@ impl<'a> Value<'a> {
     }
 
     /// A table whose keys are names of something and whose values are counts, such as `example`; its entries.
-    #[must_use]
     pub fn named(&self, example: &str) -> Option<Vec<Named<'a>>> {
         let DeValue::Table(entries) = self.value else {
             return self.wrong("a table", &format!("`{{ {example} }}`"));
@@ -87,7 +83,6 @@ impl<'a> Value<'a> {
     }
 
     /// A list of values.
-    #[must_use]
     pub fn list(&self) -> Option<Vec<Value<'a>>> {
         let DeValue::Array(items) = self.value else {
             return match self.takes.items() {
@@ -113,7 +108,6 @@ impl<'a> Value<'a> {
     }
 
     /// A list of tables, as `[[name]]` makes it.
-    #[must_use]
     pub fn tables(&self) -> Vec<Table<'a>> {
         match self.value {
             DeValue::Array(_) => self
@@ -139,7 +133,6 @@ impl<'a> Value<'a> {
     }
 
     /// A string.
-    #[must_use]
     pub fn text(&self) -> Option<&'a str> {
         self.text_such_as("put it into quotes")
     }
@@ -150,7 +143,6 @@ impl<'a> Value<'a> {
     }
 
     /// A string; `hint` goes with the error for any other type.
-    #[must_use]
     pub fn text_such_as(&self, hint: &str) -> Option<&'a str> {
         match self.value {
             DeValue::String(text) => Some(text.as_ref()),
@@ -159,7 +151,6 @@ impl<'a> Value<'a> {
     }
 
     /// One of the words of its type.
-    #[must_use]
     pub fn word(&self) -> Option<&'static str> {
         let words = self.of_type(Type::words);
         let text = self.text()?;
@@ -172,7 +163,6 @@ impl<'a> Value<'a> {
     }
 
     /// `true` or `false`.
-    #[must_use]
     pub fn boolean(&self) -> Option<bool> {
         match self.value {
             DeValue::Boolean(value) => Some(*value),
@@ -181,13 +171,11 @@ impl<'a> Value<'a> {
     }
 
     /// A whole number within the bounds of its type.
-    #[must_use]
     pub fn count<N: TryFrom<u64>>(&self) -> Option<N> {
         self.count_from(0)
     }
 
     /// A whole number within the bounds of its type, and of at least `least`.
-    #[must_use]
     pub fn count_from<N: TryFrom<u64>>(&self, least: u64) -> Option<N> {
         let (lower, most) = self.of_type(Type::whole);
         let least = least.max(lower);
@@ -210,7 +198,6 @@ impl<'a> Value<'a> {
     }
 
     /// A whole number within the bounds of its type, which may be negative.
-    #[must_use]
     pub fn signed(&self) -> Option<i64> {
         let (least, most) = self.of_type(Type::signed);
         let DeValue::Integer(integer) = self.value else {
@@ -226,7 +213,6 @@ impl<'a> Value<'a> {
     }
 
     /// A number within the bounds of its type, whole or not; never NaN.
-    #[must_use]
     pub fn number(&self) -> Option<f64> {
         let (least, most) = self.of_type(Type::number);
         let (number, shown) = match self.value {
@@ -252,7 +238,6 @@ impl<'a> Value<'a> {
     }
 
     /// A duration such as `"30s"`, above zero if its type says so.
-    #[must_use]
     pub fn duration(&self) -> Option<Duration> {
         let least = self.of_type(Type::shortest);
         let text = self.unit_text("s")?;
@@ -260,7 +245,6 @@ impl<'a> Value<'a> {
     }
 
     /// A duration such as `"30s"`, or `"-30s"` if it goes back, in nanoseconds.
-    #[must_use]
     pub fn signed_duration(&self) -> Option<i64> {
         let text = self.unit_text("s")?;
         let length = text.trim_start().strip_prefix('-');
@@ -287,7 +271,6 @@ impl<'a> Value<'a> {
     }
 
     /// A duration that may be a fraction of a nanosecond, in nanoseconds.
-    #[must_use]
     pub fn nanoseconds(&self) -> Option<f64> {
         let text = self.unit_text("ns")?;
         match units::nanoseconds(text) {
@@ -301,7 +284,6 @@ impl<'a> Value<'a> {
     }
 
     /// A number of bytes: an integer, or text such as `"1MiB"`.
-    #[must_use]
     pub fn bytes(&self) -> Option<u64> {
         let (least, most) = self.of_type(Type::whole);
         let DeValue::String(text) = self.value else {
@@ -330,25 +312,21 @@ impl<'a> Value<'a> {
     }
 
     /// True when the value is the number 0.
-    #[must_use]
     pub fn is_zero(&self) -> bool {
         matches!(self.value, DeValue::Integer(number) if number.as_str().parse() == Ok(0))
     }
 
     /// True when the value is a table.
-    #[must_use]
     pub fn is_table(&self) -> bool {
         self.value.is_table()
     }
 
     /// True when the value is text.
-    #[must_use]
     pub fn is_text(&self) -> bool {
         self.value.is_str()
     }
 
     /// True when the value is a list.
-    #[must_use]
     pub fn is_list(&self) -> bool {
         self.value.is_array()
     }

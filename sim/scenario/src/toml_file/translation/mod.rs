@@ -9,7 +9,6 @@ use broker_core::config::Library;
 pub const CLIENT_KEY: &str = "trial.client";
 
 /// Whether the library is Java's client or runs it, and so takes all of Java's settings.
-#[must_use]
 pub fn runs_java_client(library: Library) -> bool {
     matches!(library, Library::Java | Library::Java2 | Library::Spring)
 }

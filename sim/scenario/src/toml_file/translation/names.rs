@@ -14,6 +14,7 @@ use core::time::Duration;
 use std::sync::LazyLock;
 
 use broker_core::config::{Library, Setting, SettingType};
+use reports::units;
 use toml::Value;
 
 use super::runs_java_client;
@@ -22,11 +23,9 @@ use crate::toml_file::kafka_keys::{Kind, libraries, librdkafka};
 use crate::toml_file::keys::one_of;
 use crate::toml_file::setting_value::value;
 use crate::toml_file::settings::type_in_words;
-use crate::units;
 
 /// What a library has for one of Java's settings.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Row {
     /// The library's name for it; `None` if its users cannot change it.
     pub name: Option<&'static str>,
@@ -45,7 +44,6 @@ pub struct Row {
 }
 
 /// The rows of a library for a producer or a consumer.
-#[must_use]
 pub fn rows(kind: Kind, library: Library) -> &'static [Row] {
     static ROWS: LazyLock<Vec<[Vec<Row>; 2]>> = LazyLock::new(|| {
         let of_library = |library: &Library| [Kind::Producer, Kind::Consumer].map(|kind| read(kind, *library));
@@ -63,7 +61,6 @@ pub(crate) fn row_of(kind: Kind, library: Library, key: &str) -> Option<&'static
 }
 
 /// The library's name for the setting with Java's `key`. `None` if its users cannot set it.
-#[must_use]
 pub fn name_of(kind: Kind, library: Library, key: &str) -> Option<&'static str> {
     if runs_java_client(library) || !kind.is_client() {
         return kind.setting(key).map(|setting| setting.key);
@@ -72,7 +69,6 @@ pub fn name_of(kind: Kind, library: Library, key: &str) -> Option<&'static str> 
 }
 
 /// The libraries that have a setting of this name, apart from those that take Java's names.
-#[must_use]
 pub fn owners(kind: Kind, name: &str) -> Vec<Library> {
     let has_name = |library: &Library| match library {
         Library::Librdkafka => LIBRDKAFKA.get(kind, name).is_some(),
@@ -83,13 +79,11 @@ pub fn owners(kind: Kind, name: &str) -> Vec<Library> {
 
 impl Row {
     /// Java's key.
-    #[must_use]
     pub fn key(&self) -> Option<&'static str> {
         self.setting.map(|setting| setting.key)
     }
 
     /// The library's words for values, each once.
-    #[must_use]
     pub fn own_words(&self) -> Vec<&'static str> {
         let mut words: Vec<&str> = self.words.iter().map(|(own, _)| *own).collect();
         words.dedup();
@@ -176,7 +170,6 @@ impl Row {
     }
 
     /// What it takes, in words.
-    #[must_use]
     pub fn takes(&self) -> String {
         let bounds = match &self.range {
             Some(range) if *range.end() == i64::MAX => format!(", at least {}", range.start()),

@@ -26,7 +26,6 @@ pub(crate) struct Given<'a> {
 ///
 /// # Panics
 /// When `base` is not a client's config.
-#[must_use]
 pub fn with_defaults<T: KafkaSettings>(base: &T, library: Library) -> T {
     resolved(base, library, &[])
 }

@@ -10,9 +10,6 @@ use serde_json::Value;
 const TYPES: [&str; 7] = ["null", "boolean", "integer", "number", "string", "array", "object"];
 
 /// The schema without what only the library would refuse.
-///
-/// # Errors
-/// What the registry refuses, with the path to it.
 pub(super) fn checked(schema: &Value) -> Result<Value, String> {
     let mut checked = schema.clone();
     check(&mut checked, &[schema], "#")?;

@@ -13,16 +13,15 @@ use broker_core::config::{ConsumerConfig, KafkaVersion, ProducerConfig, Quirks};
 use broker_core::machine::Machine;
 use broker_core::random::Random;
 use broker_core::types::GroupId;
+use sim_events::history::{ShareEvent, ShareStep, What};
+use sim_scenario::scenario::{TransactionalIds, Transactions};
 
+use crate::address::Bootstrap;
+use crate::codec_time::CODECS;
 pub(crate) use admin::Admin;
 pub(crate) use lag::LagProbe;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use moves::Move;
-
-use crate::address::Bootstrap;
-use crate::codec_time::CODECS;
-use crate::history::{ShareEvent, ShareStep, What};
-use crate::scenario::{TransactionalIds, Transactions};
 
 /// The settings of a shipped program's producer for one run, in which a random transactional id gets its suffix.
 pub(crate) fn config_of_run(

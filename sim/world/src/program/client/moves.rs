@@ -8,8 +8,7 @@ use broker_core::protocol::{
 };
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{NodeId, TopicName, TopicPartition};
-
-use crate::faults::Procedure;
+use sim_scenario::faults::Procedure;
 
 /// Kafka refuses a request that changes more than 10,000 partitions.
 const PARTITIONS_PER_REQUEST: usize = 10_000;

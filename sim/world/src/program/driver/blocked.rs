@@ -2,9 +2,9 @@
 
 use broker_core::client::producer::{ProducerRecord, SendId, SendRefused};
 use broker_core::config::millis;
+use sim_events::history::SimTime;
 
 use super::Pause;
-use crate::history::SimTime;
 use crate::program::station::Station;
 
 /// The record and the end of its wait.
@@ -25,9 +25,6 @@ impl Blocked {
     }
 
     /// Tries again.
-    ///
-    /// # Errors
-    /// If there is still no room: what is waited for.
     pub(super) fn try_again(&self, station: &mut Station, client: usize) -> Result<Option<SendId>, Pause> {
         match station.offer(client, &self.record) {
             Ok(taken) => Ok(Some(station.sent(client, taken, self.record.clone(), self.is_watched))),

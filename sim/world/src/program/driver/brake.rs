@@ -1,10 +1,10 @@
 //! Slows a load while its readers are behind.
 
 use broker_core::random::Random;
+use sim_scenario::scenario::Backpressure;
 
 use crate::program::client::{ClientMachine, LagProbe};
 use crate::program::station::Station;
-use crate::scenario::Backpressure;
 
 /// Slows a producer while its readers are behind.
 pub(crate) struct LagBrake {

@@ -4,8 +4,7 @@ use std::fmt::Write as _;
 
 use broker_core::random::Random;
 use bytes::Bytes;
-
-use crate::scenario::{KeyStrategy, Keys};
+use sim_scenario::scenario::{KeyStrategy, Keys};
 
 /// Draws keys, and has them ready.
 pub(crate) struct KeySource {

@@ -6,6 +6,9 @@ use std::sync::Arc;
 use broker_core::client::producer::SendRefused;
 use broker_core::random::Random;
 use broker_core::types::TopicName;
+use sim_events::history::{Decision, SimTime, Uid};
+use sim_scenario::scaled::exponential;
+use sim_scenario::scenario::{ProducerGroup, RateCurve};
 
 use super::blocked::Blocked;
 use super::brake::LagBrake;
@@ -14,10 +17,7 @@ use super::probe::Probe;
 use super::records::RecordShape;
 use super::transactions::Transactor;
 use super::{Pause, Step};
-use crate::history::{Decision, SimTime, Uid};
 use crate::program::station::{Station, Wait};
-use crate::scaled::exponential;
-use crate::scenario::{ProducerGroup, RateCurve};
 
 /// Records that are due within this time of each other are sent together, as a load generator that sleeps by the
 /// millisecond does.
@@ -134,9 +134,6 @@ impl Load {
     }
 
     /// Ends the open transaction if that is due.
-    ///
-    /// # Errors
-    /// While nothing may be sent: what is waited for.
     fn mind_transaction(&mut self, station: &mut Station) -> Result<(), Pause> {
         let (Some(transactor), State::Sending { .. } | State::Flushing) = (&mut self.transactor, &self.state) else {
             return Ok(());

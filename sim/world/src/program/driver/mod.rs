@@ -10,14 +10,14 @@ mod reader;
 mod records;
 mod transactions;
 
+use sim_events::history::SimTime;
+
+use super::station::Station;
 pub(crate) use brake::LagBrake;
 pub(crate) use keys::KeySource;
 pub(crate) use load::Load;
 pub(crate) use probe::Probe;
 pub(crate) use reader::Reader;
-
-use super::station::Station;
-use crate::history::SimTime;
 
 /// The code of one of these clients in one run of its process.
 pub(crate) trait Step {

@@ -1,5 +1,5 @@
 //! The probe: after the heal every partition must take one more record, from everybody who sends. These records are
-//! marked ([`crate::mark`]): consumers get them, and keep them from their programs.
+//! marked ([`sim_events::mark`]): consumers get them, and keep them from their programs.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use broker_core::client::producer::{ProducerRecord, SendId, SendRefused};
 use broker_core::config::ProducerConfig;
 use broker_core::types::{PartitionIndex, TopicName};
 use bytes::Bytes;
+use sim_events::history::{Decision, SimTime};
+use sim_events::mark;
 
 use super::blocked::Blocked;
 use super::transactions::Transactor;
 use super::{Pause, Step};
-use crate::history::{Decision, SimTime};
-use crate::mark;
 use crate::program::station::Station;
 
 /// The pause before the partitions are tried again that took no record.

@@ -4,13 +4,13 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use broker_core::types::Offset;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{ConsumerGroup, ConsumerStep, ScheduledStep, SeekTarget};
 
 use super::{Pause, Step};
-use crate::history::SimTime;
 use crate::program::outcome::PollError;
 use crate::program::partition::TopicPartition;
 use crate::program::station::{Station, Wish};
-use crate::scenario::{ConsumerGroup, ConsumerStep, ScheduledStep, SeekTarget};
 
 /// How long a poll waits, where that makes a difference.
 const POLL: Duration = Duration::from_millis(500);

@@ -7,11 +7,11 @@ use broker_core::protocol::Header;
 use broker_core::random::Random;
 use broker_core::types::{Timestamp, TopicName};
 use bytes::Bytes;
+use sim_events::mark;
+use sim_scenario::scenario::{OddRecords, ProducerGroup, Template};
 use sim_schemas::Serializer;
 
-use crate::mark;
 use crate::program::station::{JsonText, Station};
-use crate::scenario::{OddRecords, ProducerGroup, Template};
 
 /// The size of a large value. Kafka's and librdkafka's default limits just admit it.
 const LARGE: usize = 990_000;

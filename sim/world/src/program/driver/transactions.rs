@@ -2,11 +2,11 @@
 
 use broker_core::client::producer::TransactionError;
 use broker_core::random::Random;
+use sim_events::history::{Decision, SimTime};
+use sim_scenario::scenario::{OnFenced, Transactions};
 
 use super::Pause;
-use crate::history::{Decision, SimTime};
 use crate::program::station::{Call, CallId, RESTART_PAUSE, RETRY_PAUSE, Station};
-use crate::scenario::{OnFenced, Transactions};
 
 /// Groups the records of one producer into transactions. Records of an aborted transaction are not sent again.
 ///
@@ -43,9 +43,6 @@ impl Transactor {
     }
 
     /// Goes on with the call that is under way.
-    ///
-    /// # Errors
-    /// While nothing may be sent: what is waited for.
     pub(super) fn advance(&mut self, station: &mut Station) -> Result<(), Pause> {
         let now = station.at.time;
         loop {

@@ -8,11 +8,11 @@ use broker_core::client::share::ShareConsumer;
 use broker_core::protocol::{ErrorCode, OffsetSpec};
 use broker_core::sorted::{IndexedMap, SortedMap};
 use broker_core::types::{self, GroupId, Offset, TopicName};
-
-use super::Station;
-use crate::history::{
+use sim_events::history::{
     CommitEnded, CommitInvoked, ConsumerFailure, Paused, PolledRecord, SimTime, Sought, SoughtTo, What,
 };
+
+use super::Station;
 use crate::program::client::ClientMachine;
 use crate::program::outcome::{AcknowledgeError, PollError};
 use crate::program::partition::TopicPartition;

@@ -25,9 +25,11 @@ use broker_core::machine::Now;
 use broker_core::protocol::ErrorCode;
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
-use broker_core::types::{Endpoint, NodeId};
-use broker_core::types::{TopicId, TopicName};
+use broker_core::types::{Endpoint, NodeId, TopicId, TopicName};
 use bytes::BytesMut;
+use sim_events::clocks::NodeClocks;
+use sim_events::history::{At, Entry, SendPromise, SendUnknown, ShareStep, SimTime, Uid, What};
+use sim_scenario::scenario::Scenario;
 
 use self::consuming::Consuming;
 pub(crate) use self::consuming::Wish;
@@ -41,12 +43,8 @@ pub(crate) use self::transactions::{Call, CallId};
 pub(crate) use self::unread::Unread;
 pub(crate) use self::values::JsonText;
 use super::client::{ClientMachine, NewClient};
-use crate::address;
-use crate::clocks::NodeClocks;
-use crate::codec_time;
-use crate::history::{At, Entry, SendPromise, SendUnknown, ShareStep, SimTime, Uid, What};
 use crate::panics::Panic;
-use crate::scenario::Scenario;
+use crate::{address, codec_time};
 
 /// The programs' way to the [`Station`], which is there while they run.
 #[derive(Clone)]

@@ -2,10 +2,10 @@
 
 use broker_core::client::producer::ProducerRecord;
 use bytes::{BufMut, Bytes, BytesMut};
+use sim_events::history::{Digests, SentRecord, Uid};
+use sim_events::mark;
 
 use super::{JsonText, Station};
-use crate::history::{Digests, SentRecord, Uid};
-use crate::mark;
 use crate::program::hop;
 
 /// Values are cut from pieces of this size.

@@ -5,9 +5,10 @@ use core::time::Duration;
 use std::sync::Arc;
 use std::task::Waker;
 
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{Scenario, Service};
+
 use super::Station;
-use crate::history::SimTime;
-use crate::scenario::{Scenario, Service};
 
 /// The pause before a shipped program is started again that has failed.
 pub(crate) const RESTART_PAUSE: Duration = Duration::from_secs(1);

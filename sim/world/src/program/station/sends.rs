@@ -6,11 +6,11 @@ use std::task::Waker;
 use broker_core::client::producer::{Producer, ProducerRecord, SendCompletion, SendId, SendRefused};
 use broker_core::protocol::{Acks, ErrorCode};
 use broker_core::types::TopicName;
+use sim_events::history::{SendFailed, SendUnknown, SendsOk, Uid, What};
 
 use super::Station;
 use super::records::sent_record;
 use super::transactions::code_of;
-use crate::history::{SendFailed, SendUnknown, SendsOk, Uid, What};
 use crate::program::client::ClientMachine;
 use crate::program::outcome::{RecordMetadata, SendError};
 use crate::program::partition::TopicPartition;

@@ -3,10 +3,10 @@
 use broker_core::client::share::{ShareConsumer, ShareNotice, ShareRecord};
 use broker_core::protocol::AcknowledgeType;
 use broker_core::types;
+use sim_events::history::{Acknowledgements, DeliveredRecord, PolledRecord, ShareEvent, ShareStep, What, fingerprint};
+use sim_events::mark;
 
 use super::Station;
-use crate::history::{Acknowledgements, DeliveredRecord, PolledRecord, ShareEvent, ShareStep, What, fingerprint};
-use crate::mark;
 use crate::program::client::ClientMachine;
 use crate::program::outcome::AcknowledgeError;
 use crate::program::partition::TopicPartition;

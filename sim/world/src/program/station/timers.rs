@@ -7,9 +7,9 @@
 use std::task::Waker;
 
 use madsim::time::TimeHandle;
+use sim_events::history::SimTime;
 
 use super::{Shared, Station};
-use crate::history::SimTime;
 
 /// The world has left the programs to their timers.
 pub(super) struct Unwatched {

@@ -6,9 +6,9 @@ use broker_core::client::consumer::ConsumerGroupMetadata;
 use broker_core::client::producer::{TransactionCall, TransactionError};
 use broker_core::protocol::{ErrorCode, OffsetAndMetadata};
 use broker_core::types::{Offset, TopicPartition, TransactionalId};
+use sim_events::history::{Decision, TransactionNumber, TransactionStep, Transactional, What};
 
 use super::Station;
-use crate::history::{Decision, TransactionNumber, TransactionStep, Transactional, What};
 
 /// A call that waits for the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]

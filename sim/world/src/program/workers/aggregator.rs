@@ -2,10 +2,10 @@
 //! partition is assigned to it.
 
 use broker_core::sorted::SortedMap;
+use sim_events::history::ProcessOutcome;
 
 use super::hands::Hands;
 use super::{Commits, Listener, POLL, poll};
-use crate::history::ProcessOutcome;
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::outcome::PollError;
 use crate::program::partition::TopicPartition;

@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
+use sim_events::history::ProcessOutcome;
+
 use super::hands::Hands;
 use super::{Commits, POLL, poll};
-use crate::history::ProcessOutcome;
 use crate::program::consumer::ConsumerClient;
 use crate::program::outcome::PollError;
 use crate::program::received::ConsumerRecord;

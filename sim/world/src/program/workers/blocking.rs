@@ -1,15 +1,15 @@
 //! The blocking worker: a failed record is tried again before anything else, which keeps the order of keys and blocks
 //! the partition.
 
-use super::copies;
+use sim_events::history::ProcessOutcome;
+use sim_scenario::scenario::WorkerProgram;
+
 use super::hands::Hands;
-use super::{Commits, poll};
-use crate::history::ProcessOutcome;
+use super::{Commits, copies, poll};
 use crate::program::consumer::ConsumerClient;
 use crate::program::outcome::PollError;
 use crate::program::producer::ProducerClient;
 use crate::program::received::ConsumerRecord;
-use crate::scenario::WorkerProgram;
 
 /// Polls, processes until it succeeds or must not, commits.
 pub(super) async fn run(

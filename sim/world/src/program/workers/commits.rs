@@ -7,15 +7,15 @@ use broker_core::config::{AutoOffsetReset, Behaviour, Library};
 use broker_core::protocol::ErrorCode;
 use broker_core::sorted::SortedMap;
 use broker_core::types::Offset;
+use sim_events::history::ProcessOutcome;
+use sim_scenario::scenario::{CommitMode, WorkerGroup};
 
 use super::transactions::Transactor;
 use super::{Listener, POLL, behind};
-use crate::history::ProcessOutcome;
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::partition::TopicPartition;
 use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
-use crate::scenario::{CommitMode, WorkerGroup};
 
 /// When positions are committed. A commit that fails is not tried again at once: the next one brings newer positions,
 /// and whether partitions have moved is known after the next poll. If that brings nothing, the commit is still owed.
@@ -136,9 +136,6 @@ impl Commits {
     }
 
     /// The worker ends, and its open transaction with it.
-    ///
-    /// # Errors
-    /// With what its transactional producer has failed of.
     pub(super) async fn finish(self, consumer: &mut ConsumerClient) -> Result<(), TransactionError> {
         let Some(mut transactor) = self.transactor else {
             return Ok(());

@@ -1,9 +1,9 @@
 //! Copies of failed records in retry and dead-letter topics.
 
 use broker_core::protocol::Header;
+use sim_events::history::{Hop, ProcessOutcome, SimTime, Uid};
 
 use super::commits::Commits;
-use crate::history::{Hop, ProcessOutcome, SimTime, Uid};
 use crate::program::hop;
 use crate::program::producer::{ProducerClient, ProducerRecord};
 use crate::program::received::ConsumerRecord;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use broker_core::random::Random;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::WorkerGroup;
 
-use crate::history::SimTime;
 use crate::program::consumer::ConsumerClient;
 use crate::program::env::Env;
 use crate::program::hop;
 use crate::program::received::ConsumerRecord;
 use crate::program::service::ServiceClient;
-use crate::scenario::WorkerGroup;
 
 /// A worker's hands.
 pub(super) struct Hands {

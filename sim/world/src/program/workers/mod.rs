@@ -25,6 +25,7 @@ use std::sync::Arc;
 use broker_core::client::producer::TransactionError;
 use broker_core::protocol::ErrorCode;
 use broker_core::types::Offset;
+use sim_scenario::scenario::{CommitMode, OnFenced, WorkerGroup, WorkerProgram};
 
 use self::commits::Commits;
 use self::hands::Hands;
@@ -36,7 +37,6 @@ use super::outcome::PollError;
 use super::partition::TopicPartition;
 use super::producer::ProducerClient;
 use super::received::ConsumerRecord;
-use crate::scenario::{CommitMode, OnFenced, WorkerGroup, WorkerProgram};
 
 /// How long one poll waits: a worker that is asked to end notices it by then.
 const POLL: Duration = Duration::from_millis(500);

@@ -9,10 +9,10 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 
 use broker_core::config::millis;
+use sim_events::history::ProcessOutcome;
 
 use super::hands::Hands;
 use super::{Listener, POLL, poll};
-use crate::history::ProcessOutcome;
 use crate::program::clock::Clock;
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::outcome::PollError;

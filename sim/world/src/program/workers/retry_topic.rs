@@ -2,11 +2,11 @@
 //! dead-letter topic. Its partition goes on meanwhile, so that later records of its key overtake it.
 
 use broker_core::sorted::SortedMap;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{CommitMode, WorkerProgram};
 
-use super::copies;
 use super::hands::Hands;
-use super::{Commits, Listener, behind, poll};
-use crate::history::SimTime;
+use super::{Commits, Listener, behind, copies, poll};
 use crate::program::consumer::{ConsumerClient, RebalanceListener};
 use crate::program::hop;
 use crate::program::outcome::PollError;
@@ -14,7 +14,6 @@ use crate::program::partition::TopicPartition;
 use crate::program::producer::ProducerClient;
 use crate::program::received::ConsumerRecord;
 use crate::program::work::Work;
-use crate::scenario::{CommitMode, WorkerProgram};
 
 /// Polls, processes, hands failures on, commits.
 pub(super) async fn run(

@@ -9,17 +9,16 @@ use std::time::Duration;
 
 use broker_core::client::share::ShareError;
 use broker_core::config::{AcknowledgementMode, ConsumerConfig};
+use sim_events::history::{ProcessOutcome, SimTime};
+use sim_scenario::scenario::{CommitMode, OnFailure, ShareMember};
 
-use super::Exit;
-use super::POLL;
 use super::hands::Hands;
-use crate::history::{ProcessOutcome, SimTime};
+use super::{Exit, POLL};
 use crate::program::clock::Clock;
 use crate::program::producer::{ProducerClient, ProducerRecord};
 use crate::program::received::ConsumerRecord;
 use crate::program::share_consumer::ShareConsumerClient;
 use crate::program::station::RETRY_PAUSE;
-use crate::scenario::{CommitMode, OnFailure, ShareMember};
 
 /// Polls, processes and acknowledges, until the worker has to end or its group refuses it.
 pub(super) async fn run(mut hands: Hands, number: u32, member: &ShareMember) -> Exit {

@@ -6,8 +6,9 @@ use broker_core::client::producer::TransactionError;
 use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::Offset;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::Transactions;
 
-use crate::history::SimTime;
 use crate::program::clock::Clock;
 use crate::program::consumer::ConsumerClient;
 use crate::program::env::Env;
@@ -15,7 +16,6 @@ use crate::program::partition::TopicPartition;
 use crate::program::producer::ProducerClient;
 use crate::program::received::ConsumerRecord;
 use crate::program::station::RETRY_PAUSE;
-use crate::scenario::Transactions;
 
 /// Groups whole polls into transactions, and rewinds the consumer when one is aborted.
 pub(super) struct Transactor {

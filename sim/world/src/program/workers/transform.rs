@@ -3,10 +3,11 @@
 
 use core::time::Duration;
 
+use sim_events::history::ProcessOutcome;
+
 use super::commits::Commits;
 use super::hands::Hands;
 use super::poll;
-use crate::history::ProcessOutcome;
 use crate::program::consumer::ConsumerClient;
 use crate::program::outcome::PollError;
 use crate::program::producer::{ProducerClient, ProducerRecord};

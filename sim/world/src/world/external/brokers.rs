@@ -7,9 +7,9 @@ use core::time::Duration;
 
 use broker_core::machine::{ConnectionId, HaltReason, Input, ReplyTo, RequestId};
 use broker_core::protocol::{ErrorCode, Request};
+use sim_events::history::SimTime;
 
 use super::{BrokerEvent, BrokerOrder, Emission, Order, World};
-use crate::history::SimTime;
 use crate::world::End;
 use crate::world::node::Membership;
 use crate::world::real_brokers::RealBrokers;

@@ -5,11 +5,11 @@ use broker_core::machine::{ConnectionId, Input, RequestId};
 use broker_core::protocol::Request;
 use broker_core::types::{Listener, NodeId};
 use bytes::Bytes;
+use sim_events::history::SimTime;
 use wire::{Action, Context, Session};
 
 use super::{BrokerOrder, Connection, Emission, World};
 use crate::address;
-use crate::history::SimTime;
 use crate::program::client::ClientMachine;
 
 /// About what the world and the checks keep of each connection and each record, in bytes.

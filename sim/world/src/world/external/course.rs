@@ -7,12 +7,12 @@
 use core::time::Duration;
 
 use broker_core::types::NodeId;
+use sim_events::history::{Environment, SimTime};
+use sim_scenario::faults::PlannedFault;
+use sim_scenario::scenario::{Query, parse_fault};
 
 use super::{Control, Emission, Order, Stage, State, World};
-use crate::faults::PlannedFault;
-use crate::history::{Environment, SimTime};
 use crate::program::Role;
-use crate::scenario::{Query, parse_fault};
 use crate::world::event::WorldEvent;
 use crate::world::{End, node};
 

@@ -1,8 +1,9 @@
 //! The order in which real programs start and stop: dependencies first, and last.
 
+use sim_events::history::Environment;
+use sim_scenario::scenario::Query;
+
 use super::{Order, World};
-use crate::history::Environment;
-use crate::scenario::Query;
 
 impl World<'_> {
     /// Whether the scenario says that one client depends on another.

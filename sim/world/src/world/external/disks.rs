@@ -4,12 +4,12 @@ use core::time::Duration;
 
 use broker_core::disk::DiskError;
 use broker_core::random::Random;
-use sim_history::disks::DiskEvent;
+use sim_events::disks::DiskEvent;
+use sim_events::history::Environment;
+use sim_scenario::faults::power_loss::PowerLoss;
+use sim_scenario::faults::trigger::Counted;
 
 use super::{DiskOrder, DiskState, Emission, World};
-use crate::faults::power_loss::PowerLoss;
-use crate::faults::trigger::Counted;
-use crate::history::Environment;
 
 impl World<'_> {
     /// Passes on the state of a node's disk, if it has a real process.

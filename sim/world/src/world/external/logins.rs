@@ -5,9 +5,9 @@
 use core::time::Duration;
 
 use bytes::{BufMut, Bytes};
+use sim_events::history::SimTime;
 
 use super::{Emission, Login, World};
-use crate::history::SimTime;
 use crate::world::event::WorldEvent;
 
 /// Kafka's default for `connection.failed.authentication.delay.ms`.

@@ -27,25 +27,24 @@ use std::collections::BTreeMap;
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::trace::Event;
 use broker_core::types::{Endpoint, Listener, NodeId};
+use sim_events::history::{Environment, NOWHERE, Observer, SimTime};
+use sim_scenario::faults::FaultPlan;
+use sim_scenario::nemesis;
+use sim_scenario::scenario::{Scenario, Time};
 use wire::{Absences, Catalog};
 
+pub use super::cluster::PartitionState;
 use super::engine::{self, World};
 use super::event::{Kind, fold};
+pub use super::gateway::{Arrival, Control, DiskOrder, DiskState, Emission, Gateway, Login, Order, Site, State};
 use super::gateway::{Connection, External, QueryRun, Stage};
 use super::pingpong::NobodyLooks;
 use super::real_brokers::RealBrokers;
-use super::{Report, Setup};
-use crate::address;
-use crate::faults::FaultPlan;
-use crate::history::{Environment, NOWHERE, Observer, SimTime};
-use crate::nemesis;
-use crate::program::{Role, cast};
-use crate::scenario::{Scenario, Time};
-
-pub use super::cluster::PartitionState;
-pub use super::gateway::{Arrival, Control, DiskOrder, DiskState, Emission, Gateway, Login, Order, Site, State};
 pub use super::real_brokers::{BrokerEvent, BrokerOrder};
 pub use super::segment::{Direction, Payload, StreamEvent, StreamOrder};
+use super::{Report, Setup};
+use crate::address;
+use crate::program::{Role, cast};
 
 /// About what an empty replica costs a broker and the checks, in bytes. Real clients can create any number of them.
 const REPLICA_SIZE: u64 = 16 << 10;
@@ -104,7 +103,6 @@ pub fn run<O: Observer>(
 }
 
 /// How much simulated time passes before a trial with real clients is ready for them.
-#[must_use]
 pub fn boot_time(scenario: &Scenario, seed: u64, site: &Site) -> Duration {
     boot(scenario, seed, site, NobodyLooks).0.sim_time.since(SimTime(0))
 }
@@ -131,13 +129,11 @@ pub fn boot<O: Observer>(scenario: &Scenario, seed: u64, site: &Site, observer: 
 }
 
 /// Where simulated clients reach a broker.
-#[must_use]
 pub fn broker_endpoint(broker: NodeId) -> Endpoint {
     address::endpoint(broker, Listener::Broker)
 }
 
 /// The names of the nodes of a trial with real clients.
-#[must_use]
 pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
     let endpoints = cast(scenario, &[]).with_real_clients(scenario).endpoints.into_iter();
     let clients = endpoints.map(|endpoint| (endpoint.id, endpoint.name));
@@ -145,7 +141,6 @@ pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
 }
 
 /// The nodes of the real clients, in the order of their numbers.
-#[must_use]
 pub fn real_clients(scenario: &Scenario) -> Vec<NodeId> {
     let cast = cast(scenario, &[]).with_real_clients(scenario);
     let real = cast.members.iter().filter(|member| matches!(member.role, Role::Real));

@@ -3,13 +3,13 @@
 use core::time::Duration;
 
 use broker_core::protocol::ApiKey;
+use reports::units::show_duration;
+use sim_events::history::SimTime;
+use sim_scenario::scenario::{ProgramGroup, Ready, Restart};
 
 use super::{Emission, Order, Stage, World};
-use crate::history::SimTime;
-use crate::scenario::{ProgramGroup, Ready, Restart};
 use crate::world::End;
 use crate::world::event::{ProgramTimer, WorldEvent};
-use sim_history::units::show_duration;
 
 /// The delay of a restart. It doubles with each short run in a row, up to `MOST_DOUBLINGS` times.
 const RESTART_DELAY: Duration = Duration::from_secs(1);

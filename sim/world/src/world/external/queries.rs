@@ -2,9 +2,10 @@
 
 use core::time::Duration;
 
+use sim_events::history::{Environment, Listing, SimTime};
+use sim_scenario::scenario::{Listed, Query};
+
 use super::{Emission, Order, World, real_clients};
-use crate::history::{Environment, Listing, SimTime};
-use crate::scenario::{Listed, Query};
 use crate::world::event::{ProgramTimer, WorldEvent};
 
 /// The time between the runs of a readiness probe.

@@ -1,12 +1,12 @@
 //! The HTTP load: keeps the outcomes that its process reports, and lists them for the pipelines whose source it is.
 
 use serde_json::json;
-use sim_history::requests::{RequestOutcome, RequestResult};
+use sim_events::history::{At, Environment, Listing, SimTime};
+use sim_events::requests::{RequestOutcome, RequestResult};
+use sim_scenario::scenario::request_text::{Piece, pieces};
+use sim_scenario::scenario::{Listed, Request};
 
 use super::{Order, World};
-use crate::history::{At, Environment, Listing, SimTime};
-use crate::scenario::request_text::{Piece, pieces};
-use crate::scenario::{Listed, Request};
 
 impl World<'_> {
     /// The node that sends the requests, until the last one has ended.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use broker_core::config::Limit;
 use broker_core::machine::{CloseReason, RequestId};
 use broker_core::types::Listener;
+use sim_events::history::{Exchange, ExchangeStep, Link, What};
+use sim_scenario::faults::trigger::Counted;
 
 use super::{Emission, World};
-use crate::faults::trigger::Counted;
-use crate::history::{Exchange, ExchangeStep, Link, What};
 use crate::program::station::SocketBuffers;
 use crate::world::network::{Body, Condition, Connection, ConnectionState};
 use crate::world::segment::{Direction, Payload, Segment, Stream, StreamEvent, StreamOrder};

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use broker_core::config::millis;
 use broker_core::protocol::ApiKey;
+use sim_events::history::{Effect, Environment, NOWHERE, SimTime};
+use sim_scenario::faults::reassign::Reassign;
+use sim_scenario::faults::trigger::Counted;
+use sim_scenario::faults::{Applied, Fault, PlannedFault, Primitives};
 
 use super::engine::World;
 use super::event::{Kind, WorldEvent, fold};
 use super::network::Direction;
 use super::node::Membership;
 use super::plan::Course;
-use crate::faults::reassign::Reassign;
-use crate::faults::trigger::Counted;
-use crate::faults::{Applied, Fault, PlannedFault, Primitives};
-use crate::history::{Effect, Environment, NOWHERE, SimTime};
 use crate::program::client::Admin;
 use primitives::Acting;
 

@@ -6,12 +6,11 @@ use broker_core::config::{ByteRates, ConfigChange, QuotaEntity, QuotaKind};
 use broker_core::disk::DiskError;
 use broker_core::types::acl::Acl;
 use broker_core::types::{NodeId, Offset};
-
-use crate::faults::{
+use sim_events::history::{ClockChange, Environment};
+use sim_scenario::faults::{
     Assignment, Drift, Filter, Member, NewOffset, Node, Primitives, Procedure, Scope, Target, Trouble,
 };
-use crate::history::ClockChange;
-use crate::history::Environment;
+
 use crate::program::client::commands::{Election, OffsetReset};
 use crate::world::engine::World;
 use crate::world::gateway::Emission;

@@ -1,9 +1,9 @@
 //! The scaler's decisions against `decisions.txt`.
 
 use broker_core::types::TopicId;
+use sim_scenario::scenario::parse::parse;
 
 use super::*;
-use crate::scenario::parse::parse;
 
 fn scaler(settings: &str, replicas: u32) -> Scaler {
     let text = format!(

@@ -1,9 +1,10 @@
 //! How connections are established, or not.
 
+use sim_scenario::faults::Ends;
+use sim_scenario::faults::load_balancer::LoadBalancer;
+use sim_scenario::faults::one_way::OneWay;
+
 use super::*;
-use crate::faults::Ends;
-use crate::faults::load_balancer::LoadBalancer;
-use crate::faults::one_way::OneWay;
 
 /// The first run of node 1 asks node 2 at 1 s.
 fn one_request() -> Stage {

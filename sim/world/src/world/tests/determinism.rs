@@ -1,9 +1,10 @@
 //! One seed is one trial; and what ends a trial.
 
-use super::*;
-use crate::scenario::Limits;
 use broker_core::sorted::SortedSet;
 use broker_core::types::TopicId;
+use sim_scenario::scenario::Limits;
+
+use super::*;
 
 /// Servers that talk, write and die, with load on them that nobody answers.
 fn busy() -> Stage {

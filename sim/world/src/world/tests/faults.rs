@@ -1,17 +1,17 @@
 //! Partitions, troubles and holds, and what the history says of faults.
 
 use broker_core::protocol::ApiKey;
+use sim_events::history::NOWHERE;
+use sim_scenario::faults::clock::Clock;
+use sim_scenario::faults::drop::Drop;
+use sim_scenario::faults::hold::Hold;
+use sim_scenario::faults::link::Link;
+use sim_scenario::faults::one_way::OneWay;
+use sim_scenario::faults::stop::Stop;
+use sim_scenario::faults::stop_in_sync::StopInSync;
+use sim_scenario::faults::{Drift, Ends, Messages};
 
 use super::*;
-use crate::faults::clock::Clock;
-use crate::faults::drop::Drop;
-use crate::faults::hold::Hold;
-use crate::faults::link::Link;
-use crate::faults::one_way::OneWay;
-use crate::faults::stop::Stop;
-use crate::faults::stop_in_sync::StopInSync;
-use crate::faults::{Drift, Ends, Messages};
-use crate::history::NOWHERE;
 
 /// Between two brokers.
 fn ends(from: u32, to: u32) -> Ends {

@@ -1,7 +1,8 @@
 //! What only some machines have: several cores, network cards that connections share, a page cache that writes behind, stalls.
 
+use sim_scenario::scenario::Cluster;
+
 use super::*;
-use crate::scenario::Cluster;
 
 /// Milliseconds from the first mark to each of the others, to a tenth.
 fn millis(play: &Play, from: (u32, &str), to: &[(u32, &str)]) -> Vec<f64> {

@@ -23,18 +23,18 @@ use broker_core::protocol::{
 };
 use broker_core::trace::{self, Event};
 use broker_core::types::{LeaderEpoch, Listener, NodeId, Offset, Timestamp, TopicId, TopicPartition};
+use sim_events::history::{At, Entry, Environment, Neglect, What};
+use sim_scenario::faults::kill::Kill;
+use sim_scenario::faults::partition::Partition;
+use sim_scenario::faults::pause::Pause;
+use sim_scenario::faults::power_loss::PowerLoss;
+use sim_scenario::faults::restart::Restart;
+use sim_scenario::faults::slow_disk::SlowDisk;
+use sim_scenario::faults::{Fault, PlannedFault, Target};
 
 use super::pingpong::bare_scenario;
 use super::*;
 use crate::address;
-use crate::faults::kill::Kill;
-use crate::faults::partition::Partition;
-use crate::faults::pause::Pause;
-use crate::faults::power_loss::PowerLoss;
-use crate::faults::restart::Restart;
-use crate::faults::slow_disk::SlowDisk;
-use crate::faults::{Fault, PlannedFault, Target};
-use crate::history::{At, Entry, Environment, Neglect, What};
 use crate::program::{
     Clock, ConsumerClient, ConsumerConfig, Env, Instances, OwnProgram, ProducerClient, ProducerConfig, Random,
 };

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use broker_core::config::{AutoOffsetReset, ConsumerConfig, ProducerConfig, TopicConfig};
 use broker_core::sorted::SortedSet;
 use broker_core::types::PartitionIndex;
+use sim_events::history::{SendFailed, SendUnknown, SendsOk, Sought, Uid};
+use sim_scenario::scenario::{ConsumerGroup, Keys, ProducerGroup, Topic};
 
 use super::*;
-use crate::history::{SendFailed, SendUnknown, SendsOk, Sought, Uid};
 use crate::program::{PollError, ProducerRecord, SendError, TopicPartition};
-use crate::scenario::{ConsumerGroup, Keys, ProducerGroup, Topic};
 
 /// Adds the program `load/1`. Without a topic there is nobody to answer it.
 pub(super) fn add_load(stage: &mut Stage, rate: f64) {

@@ -220,7 +220,6 @@ impl Sequence {
     pub const FIRST_SHARE_SEED: u64 = 1_000_000_000;
 
     /// The sequence of a seed. It begins by creating a topic.
-    #[must_use]
     pub fn new(seed: u64) -> Sequence {
         let dice = Dice::new(seed);
         if seed >= Sequence::FIRST_SHARE_SEED {
@@ -252,25 +251,21 @@ impl Sequence {
     }
 
     /// Whether the sequence of a seed is about transactions.
-    #[must_use]
     pub fn has_transactions(seed: u64) -> bool {
         seed as usize % THEMES.len() >= THEMES.len() - TRANSACTIONAL_THEMES
     }
 
     /// Whether it has members of a classic group.
-    #[must_use]
     pub fn has_classic_members(&self) -> bool {
         self.classic_members > 0
     }
 
     /// Kafka 3.9 refuses all members of the consumer protocol, so it gets no sequence that has only those.
-    #[must_use]
     pub fn applies_to(&self, versions: &Versions) -> bool {
         !is_older(versions) || self.consumer_members == 0 || self.has_classic_members()
     }
 
     /// Runs it under names that no other run uses, in the versions that Trial advertises.
-    #[must_use]
     pub fn run(&self, cluster: &Cluster, versions: &Versions) -> Vec<Exchange> {
         let mut run = Run::new(cluster, versions);
         run.classic.resize_with(self.classic_members, Member::default);

@@ -14,12 +14,12 @@ use broker_core::random::Random;
 use broker_core::sorted::SortedMap;
 use broker_core::types::acl::{Acl, AclFilter};
 use broker_core::types::{Endpoint, Listener, NodeId, Offset, TopicId, TopicName, TopicPartition};
+use sim_scenario::faults::{Procedure, Scope};
+use sim_scenario::scenario::{ClientQuota, GroupSettings};
 
 use super::commands::{self, Command, Outcome, Tool};
 use super::moves::{self, Cleanup, Move};
 use crate::address;
-use crate::faults::{Procedure, Scope};
-use crate::scenario::{ClientQuota, GroupSettings};
 
 /// How long an answer is waited for.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -2,7 +2,7 @@
 
 use broker_core::protocol::{ElectLeadersRequest, ErrorCode, Response};
 use broker_core::types::{NodeId, Timestamp};
-use sim_history::words::error_name;
+use sim_events::words::error_name;
 
 use super::tool::{Leaders, Outcome, Step, Tool};
 

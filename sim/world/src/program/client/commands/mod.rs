@@ -9,8 +9,8 @@ use std::time::Duration;
 use broker_core::machine::{Channel, Context, Instant, RequestId};
 use broker_core::protocol::{MetadataRequest, MetadataResponse, Request, Response};
 use broker_core::types::{NodeId, TopicPartition};
+use sim_scenario::faults::Scope;
 
-use crate::faults::Scope;
 pub(crate) use election::Election;
 pub(crate) use offset_reset::OffsetReset;
 use tool::{Leaders, Step};

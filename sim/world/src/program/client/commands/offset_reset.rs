@@ -9,9 +9,9 @@ use broker_core::protocol::{
 };
 use broker_core::sorted::{SortedMap, SortedSet};
 use broker_core::types::{GroupEpoch, GroupId, NodeId, Offset, Timestamp, TopicPartition};
+use sim_scenario::faults::{NewOffset, Scope};
 
 use super::tool::{Leaders, Outcome, Step, Tool};
-use crate::faults::{NewOffset, Scope};
 
 pub(crate) struct OffsetReset {
     group: GroupId,

@@ -3,7 +3,7 @@
 use broker_core::protocol::{ErrorCode, Request, Response};
 use broker_core::sorted::SortedMap;
 use broker_core::types::{NodeId, Timestamp, TopicPartition};
-use sim_history::words::error_name;
+use sim_events::words::error_name;
 
 /// The partitions that a command is about, with their leaders.
 pub(crate) type Leaders = SortedMap<TopicPartition, Option<NodeId>>;

@@ -1,9 +1,9 @@
 //! The shipped programs with transactions, as a `read_committed` reader sees them.
 
 use broker_core::protocol::ErrorCode;
+use sim_events::history::{Decision, TransactionStep};
 
 use super::*;
-use crate::history::{Decision, TransactionStep};
 
 /// Reads the topic `dead`, which these tests use for all outputs.
 const READER: &str =

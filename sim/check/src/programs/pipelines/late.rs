@@ -1,0 +1,118 @@
+//! Outputs that follow the commit of their inputs, as those of a timer or a buffer do.
+
+use core::time::Duration;
+
+use broker_core::sorted::SortedSet;
+use broker_core::types::NodeId;
+use sim_events::history::At;
+use sim_scenario::scenario::Guarantee;
+
+use super::{Pipeline, Tally, aggregates, sole_input, unread, whereabouts};
+use crate::programs::{Call, Duty, Observed, Pipelined, Records};
+
+/// How long programs may be idle before an output that others have overtaken counts as lost.
+const IDLE: Duration = Duration::from_secs(30);
+/// A service with an output this close to its stop was still writing.
+const RECENT: Duration = Duration::from_secs(5);
+
+/// Whether a pipeline lacks outputs that may still follow.
+pub(crate) fn are_awaited(model: &Observed<'_>, now: At) -> bool {
+    let mut readable = model.pipelines.iter().filter(|pipeline| unread(pipeline).is_none());
+    model.has_time(now)
+        && model.is_any_working()
+        && readable.any(|pipeline| Pipeline::new(model, pipeline).is_awaited(now))
+}
+
+/// Whether an input that a later one has overtaken is in no topic at all. A database may yet have it, so a trial with
+/// one goes on.
+pub(crate) fn has_certain_loss(model: &Observed<'_>) -> bool {
+    let has_store = model.handling.calls.all().iter().any(Call::is_to_dependency);
+    !has_store
+        && model.pipelines.iter().any(|pipeline| {
+            let spec = &pipeline.spec;
+            let is_plain = spec.aggregate.is_none() && spec.guarantee != Guarantee::AtMostOnce;
+            is_plain && unread(pipeline).is_none() && Pipeline::new(model, pipeline).has_overtaken_loss()
+        })
+}
+
+/// The servers that programs have called, if an output is missing.
+pub(crate) fn stores_to_search(model: &Observed<'_>) -> Vec<NodeId> {
+    let is_incomplete = model.pipelines.iter().any(|pipeline| {
+        let service = Pipeline::new(model, pipeline);
+        pipeline.spec.aggregate.is_none() && unread(pipeline).is_none() && service.tally().missing > 0
+    });
+    if !is_incomplete {
+        return Vec::new();
+    }
+    let calls = model.handling.calls.all().iter();
+    Vec::from_iter(SortedSet::from_iter(calls.map(|call| call.server)))
+}
+
+/// When the programs were asked to stop, if `settle` was used up and they had long done nothing.
+pub(super) fn idle_stop(model: &Observed<'_>, pipeline: &Pipelined) -> Option<At> {
+    let stop = model.handling.stopping;
+    stop.filter(|stop| !model.has_time(*stop) && !is_active(model, pipeline, *stop))
+}
+
+fn is_active(model: &Observed<'_>, pipeline: &Pipelined, now: At) -> bool {
+    let last = model.last_progress().max(pipeline.last_change).max(model.healed);
+    last.is_some_and(|at| now.time.since(at.time) < IDLE)
+}
+
+impl<'a> Pipeline<'a> {
+    fn is_awaited(&self, now: At) -> bool {
+        let pipeline = self.pipeline;
+        let is_incomplete = match &pipeline.spec.aggregate {
+            Some(aggregate) => !aggregates::are_complete(self, aggregate),
+            None => pipeline
+                .by_id
+                .iter()
+                .any(|(id, records)| self.lacks_output(id, records)),
+        };
+        is_incomplete && (is_active(self.model, pipeline, now) || self.is_behind())
+    }
+
+    fn has_overtaken_loss(&self) -> bool {
+        let whereabouts = whereabouts::find(self);
+        self.pipeline.by_id.iter().any(|(id, records)| {
+            let Some(input) = sole_input(records).filter(|_| records.sent.is_empty()) else {
+                return false;
+            };
+            let is_overtaken = self
+                .answered
+                .get(&input.partition)
+                .is_some_and(|(last, _)| *last > input.offset);
+            is_overtaken
+                && !whereabouts.contains_key(id)
+                && self.matched(id, records).with_duty(Duty::Owed).next().is_some()
+        })
+    }
+
+    fn lacks_output(&self, id: &'a [u8], records: &Records) -> bool {
+        let mut tally = Tally::default();
+        tally.add(id, &self.matched(id, records));
+        tally.missing + tally.pending > 0
+    }
+
+    /// Whether the newest input lacks its output, so that nothing shows how long the service takes.
+    fn is_behind(&self) -> bool {
+        let newest = self.pipeline.by_id.iter().max_by_key(|(_, records)| {
+            let input = records.inputs.iter().rfind(|input| !input.is_discarded);
+            (input.map(|input| (input.at, input.offset)), records.accepted.last())
+        });
+        newest.is_some_and(|(id, records)| self.lacks_output(id, records))
+    }
+
+    /// When the service was asked to stop, if `settle` was used up and it never caught up.
+    pub(super) fn stop_while_behind(&self) -> Option<At> {
+        let stop = self.model.handling.stopping;
+        stop.filter(|stop| !self.model.has_time(*stop) && self.is_behind())
+    }
+
+    /// Says so if that stop cut the service's outputs short.
+    pub(super) fn interruption(&self) -> Option<String> {
+        let stop = self.stop_while_behind()?.time;
+        let was_writing = stop.since(self.pipeline.last_before_stop?.time) < RECENT;
+        was_writing.then(|| format!("the service was still writing when it was stopped at {stop}"))
+    }
+}

@@ -1,0 +1,228 @@
+//! The requests to brokers and dependencies that are nearest to a finding.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use broker_core::protocol::ApiKey;
+use broker_core::sorted::SortedMap;
+use broker_core::types::NodeId;
+use reports::numbers::counted;
+use reports::units::show_seconds;
+use sim_events::history::At;
+use sim_events::words::Names;
+
+use super::{Scope, keep_ends};
+use crate::programs::{Call, Ending, Operation, Routine, Step, StepKind, Wording};
+
+/// How many of the first calls during the work on a record are shown, and how many of the last.
+const AT_WORK: usize = 2;
+/// How many kinds of failed or slow calls are shown.
+const FAILURES: usize = 3;
+/// How many of a stalled program's last calls are shown.
+const LAST: usize = 3;
+/// A call that takes this long is slow, and its end is a step of its own.
+const SLOW: Duration = Duration::from_millis(500);
+
+/// The selected calls, each once.
+#[derive(Default)]
+struct Selection<'a>(BTreeMap<(At, NodeId, Operation), Selected<'a>>);
+
+struct Selected<'a> {
+    call: &'a Call,
+    /// What the request carried, as words that follow its name.
+    content: String,
+    /// Which calls after it are left out.
+    remark: String,
+}
+
+impl<'a> Selection<'a> {
+    fn add(&mut self, call: &'a Call) -> &mut Selected<'a> {
+        self.0
+            .entry((call.sent, call.client, call.operation))
+            .or_insert(Selected {
+                call,
+                content: String::new(),
+                remark: String::new(),
+            })
+    }
+}
+
+pub(super) fn steps(scope: &Scope<'_>) -> Vec<Step> {
+    let mut selection = Selection::default();
+    add_commits(scope, &mut selection);
+    add_outputs(scope, &mut selection);
+    add_work(scope, &mut selection);
+    add_failures(scope, &mut selection);
+    if scope.subject.is_stall {
+        add_last(scope, &mut selection);
+    }
+    let selected = selection.0.into_values();
+    selected
+        .flat_map(|selected| describe(scope.model.wording(), &selected))
+        .collect()
+}
+
+/// For each record, the first request to commit past it and the first that succeeded, each with its transaction's end.
+fn add_commits<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
+    let handling = scope.model.handling;
+    for &(partition, offset) in &scope.subject.records {
+        let mut passing = handling.commits(partition).filter(|(committed, call)| {
+            *committed > offset && scope.includes(call.client) && call.sent <= scope.subject.period.end
+        });
+        let ends_work = |call: &Call| scope.work.iter().any(|(_, span)| span.end == call.sent);
+        let mut shown = Vec::from_iter(passing.clone().filter(|(_, call)| ends_work(call)));
+        shown.extend(passing.clone().next());
+        shown.extend(passing.find(|(_, call)| !call.has_failed()));
+        for (committed, call) in shown {
+            selection.add(call).content = format!(
+                " (offset {committed} of {})",
+                scope.model.wording().partition(partition)
+            );
+            if call.is_of_producer() {
+                let mut later = handling.calls.between(call.sent.time, scope.horizon()).iter();
+                let is_end =
+                    |next: &&Call| next.client == call.client && next.operation == Operation::Kafka(ApiKey::EndTxn);
+                if let Some(end) = later.find(is_end) {
+                    selection.add(end);
+                }
+            }
+        }
+    }
+}
+
+fn add_outputs<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
+    let mut sends = Vec::from_iter(scope.subject.outputs.iter().filter_map(|uid| scope.model.sent(*uid)));
+    keep_ends(&mut sends, AT_WORK);
+    for send in sends {
+        let mut calls = scope
+            .model
+            .handling
+            .calls
+            .between(send.invoked.time, send.invoked.time)
+            .iter();
+        if let Some(call) = calls.find(|call| call.sent == send.invoked && call.is_of_producer()) {
+            selection.add(call).content = " (with the output)".to_owned();
+        }
+    }
+}
+
+/// The successful calls to dependencies during the work on the records. Without any, the next call after a loss.
+fn add_work<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
+    let calls = &scope.model.handling.calls;
+    let mut work = scope.work.clone();
+    keep_ends(&mut work, 1);
+    for (node, span) in work {
+        let is_own = |call: &&Call| call.client == node && call.is_to_dependency();
+        let mut own = Vec::from_iter(calls.between(span.start.time, span.end.time).iter().filter(is_own));
+        if own.is_empty() && scope.subject.is_loss {
+            own.extend(calls.between(span.end.time, scope.horizon()).iter().find(is_own));
+        }
+        own.retain(|call| !call.has_failed());
+        let omitted = keep_ends(&mut own, AT_WORK);
+        for call in &own {
+            selection.add(call);
+        }
+        if omitted > 0 {
+            selection.add(own[AT_WORK - 1]).remark = format!(" (then {})", counted(omitted as u64, "more call"));
+        }
+    }
+}
+
+/// The first failed or slow call of each kind, and the attempt that followed the last one.
+fn add_failures<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
+    let calls = &scope.model.handling.calls;
+    let horizon = scope.horizon();
+    let since = scope.onset().max(scope.period.start);
+    // Clients retry the other requests by themselves. Assignments and a stall's last calls show what came of them.
+    let is_work = |call: &Call| match call.operation {
+        Operation::Kafka(api) => {
+            matches!(
+                api,
+                ApiKey::Produce
+                    | ApiKey::OffsetCommit
+                    | ApiKey::TxnOffsetCommit
+                    | ApiKey::EndTxn
+                    | ApiKey::ShareFetch
+                    | ApiKey::ShareAcknowledge
+            )
+        }
+        Operation::Exchange(_) | Operation::Connect => true,
+    };
+    let mut failures = Vec::from_iter(calls.all().iter().filter(|call| {
+        let overlaps = call.sent.time <= horizon && call.ended.time >= since;
+        overlaps && (call.has_failed() || call.duration() >= SLOW) && is_work(call) && scope.includes(call.client)
+    }));
+    let routine = Routine::before(scope.model.handling, scope.period.end);
+    failures.retain(|call| !routine.includes(call));
+    let is_at_work = |call: &&Call| scope.is_at_work(call.client, call.sent.time);
+    if failures.iter().any(is_at_work) {
+        failures.retain(is_at_work);
+    }
+    let mut kinds: SortedMap<_, Vec<&Call>> = SortedMap::new();
+    for call in failures {
+        let server = call.is_to_dependency().then_some(call.server);
+        kinds
+            .entry((call.client, server, call.operation, call.ending))
+            .or_default()
+            .push(call);
+    }
+    let mut kinds = Vec::from_iter(kinds.into_values());
+    kinds.sort_by_key(|alike| (!alike[0].has_failed(), alike[0].sent));
+    for alike in kinds.iter().take(FAILURES) {
+        let first = selection.add(alike[0]);
+        let last = alike[alike.len() - 1];
+        if alike.len() > 1 {
+            first.remark = format!(" ({} until {})", counted(alike.len() as u64, "time"), last.ended.time);
+        }
+        let is_recovery = |next: &&Call| last.has_failed() && !next.has_failed() && next.sent.time <= horizon;
+        if let Some(next) = calls.next_like(last).filter(is_recovery) {
+            selection.add(next);
+        }
+    }
+}
+
+/// The last call of each of the last few kinds.
+fn add_last<'a>(scope: &Scope<'a>, selection: &mut Selection<'a>) {
+    let calls = scope.model.handling.calls.all().iter().rev();
+    let onset = scope.onset();
+    let mut last: Vec<&Call> = Vec::new();
+    for call in calls.filter(|call| call.sent.time < scope.period.end && scope.includes(call.client)) {
+        if last.len() == LAST || !last.is_empty() && call.sent.time < onset {
+            break;
+        }
+        if !last.iter().any(|later| later.is_like(call)) {
+            last.push(call);
+            selection.add(call);
+        }
+    }
+}
+
+fn describe(wording: Wording<'_>, Selected { call, content, remark }: &Selected<'_>) -> Vec<Step> {
+    let client = wording.node(call.client);
+    let operation = wording.operation(call);
+    let sent = format!("{client} sent {operation}{content} to {}", wording.node(call.server));
+    let outcome = wording.outcome(call);
+    let kind = |success| if call.has_failed() { StepKind::Failure } else { success };
+    if call.duration() < SLOW {
+        let label = match call.ending {
+            Ending::Refused => "refused".to_owned(),
+            _ => operation,
+        };
+        let step = Step::new(
+            call.sent,
+            kind(StepKind::Request),
+            Some(call.client),
+            format!("{sent}: {outcome}{remark}"),
+        );
+        return vec![step.to(call.server, label)];
+    }
+    let waited = match call.ending {
+        Ending::Abandoned | Ending::Broken => String::new(),
+        _ => format!(" after {}", show_seconds(call.duration())),
+    };
+    let ended = format!("{operation} of {client}: {outcome}{waited}{remark}");
+    vec![
+        Step::new(call.sent, StepKind::Request, Some(call.client), sent).to(call.server, operation),
+        Step::new(call.ended, kind(StepKind::Response), Some(call.server), ended).to(call.client, wording.result(call)),
+    ]
+}

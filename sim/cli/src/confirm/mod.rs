@@ -1,0 +1,459 @@
+//! `trial confirm`: runs a scenario or a finding on real Apache Kafka, and counts the seeds that show its failure.
+
+mod overlay;
+mod sought;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use reports::curves::Curves;
+use reports::escape::{shell_word, terminal};
+use reports::html::timeline::{Command, Purpose};
+use reports::numbers::counted;
+use reports::requirements::{Kind, Listing, Requirement, Requirements};
+use sim_programs::executors::kafka::unjudged::{NEEDS_MODEL, unjudged};
+use sim_programs::executors::kafka::{OnKafka, case_on_kafka, drawing_seed, obstacles};
+use sim_programs::executors::virtual_time::VirtualTime;
+use sim_programs::kafka::Installation;
+use sim_runner::load::files::Loaded;
+use sim_runner::sweep::engine::{Engine, Execute, Job};
+use sim_runner::sweep::executor::{Finished, Trouble};
+use sim_runner::sweep::keep::{Store, report_line};
+use sim_runner::sweep::tally::Tally;
+use sim_runner::sweep::{identity, story};
+use sim_runner::trial::Wanted;
+use sim_scenario::scenario::Scenario;
+
+use crate::args::SCENARIO_FILE;
+use crate::args::diagnose::ConfirmArgs;
+use crate::conclusion::{Conclusion, say_not_checked};
+use crate::exit::Exit;
+use crate::line::TrialLine;
+use crate::plan::{self, PlanError, load_simulated, needs_exec, threads};
+use crate::progress::Progress;
+use crate::voice::Voice;
+use crate::watchdog::Watchdog;
+use crate::{Host, bands, signals, wall};
+use sought::Sought;
+
+/// A seed takes tens of CPU seconds, and keeps its files.
+const MAX_SEEDS: usize = 1_000;
+/// The most trials that run at once by default, since each needs most of a gigabyte.
+const MAX_DEFAULT_JOBS: usize = 4;
+
+pub fn confirm(args: &ConfirmArgs, host: &Host) -> Exit {
+    let mut voice = Voice::new(args.json, args.quiet);
+    let exit = Confirmation::prepare(args, host, &mut voice).and_then(|confirmation| confirmation.run(&mut voice));
+    let exit = exit.unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
+    voice.end(exit)
+}
+
+struct Confirmation<'a> {
+    args: &'a ConfirmArgs,
+    host: &'a Host,
+    loaded: Loaded,
+    seeds: Vec<u64>,
+    sought: Sought,
+    /// The checks, bounds and measures that Kafka gives no evidence for.
+    unjudged: Requirements,
+    /// A line for each of them.
+    not_checked: Vec<String>,
+    executor: OnKafka,
+    store: Store,
+    /// Set by a signal alone. `--fail-fast` also sets the executor's flag.
+    interrupted: Arc<AtomicBool>,
+}
+
+/// The line of `--json`.
+#[derive(serde::Serialize)]
+struct JsonLine<'a> {
+    #[serde(flatten)]
+    trial: TrialLine,
+    kafka: &'a str,
+    confirmed: bool,
+}
+
+#[derive(Default)]
+struct Results {
+    tried: u64,
+    confirmed: u64,
+    failed_differently: u64,
+    /// The trials without a verdict, or in which no fault took effect or no record was consumed.
+    undecided: u64,
+    /// The trial to show, with its rank: the first that confirms, or else the first that fails, or else the first.
+    example: Option<((bool, bool), Finished)>,
+    exit: Option<Exit>,
+    /// Empty without plots.
+    curves: Vec<Curves>,
+}
+
+fn refusal(text: impl ToString) -> PlanError {
+    PlanError::Host(io::Error::other(text.to_string()))
+}
+
+impl<'a> Confirmation<'a> {
+    /// Refuses what cannot be run before it looks for Kafka, which may take a download.
+    fn prepare(args: &'a ConfirmArgs, host: &'a Host, voice: &mut Voice) -> Result<Confirmation<'a>, PlanError> {
+        let loaded = load(args, host)?;
+        let seeds = seeds(args)?;
+        let cases = seeds.iter().map(|seed| case_on_kafka(&loaded.scenario, *seed));
+        let obstacles: BTreeSet<String> = cases
+            .flat_map(|case| obstacles::obstacles(&case, &loaded.marks))
+            .collect();
+        if !obstacles.is_empty() {
+            let list: String = obstacles
+                .iter()
+                .map(|obstacle| format!("\n  - {}", terminal(obstacle)))
+                .collect();
+            return Err(refusal(format!(
+                "{} cannot run on real Kafka:{list}\n  hint: remove these from a copy of the file, or from the weights \
+                 of its `[nemesis]`; `trial shrink` removes what a failure does not need",
+                terminal(&loaded.scenario.name)
+            )));
+        }
+        let sought = Sought::of(&loaded.scenario);
+        let unjudged = unjudged_in(&loaded.scenario, &seeds, &sought);
+        let mut not_checked = Vec::from_iter(
+            unjudged
+                .iter()
+                .map(|one| format!("not checked on Kafka: {}", one.reason)),
+        );
+        not_checked.sort();
+        for line in &not_checked {
+            voice.report(terminal(&format!("warning: {line}")));
+        }
+        let cache = sim_programs::databases::cache_folder("kafka")
+            .map_err(|error| refusal(sim_programs::kafka::Error::Cache(error)))?;
+        let mut announce = |text: String| {
+            voice.remark(text);
+            voice.flush();
+        };
+        let fetching = |version: &str| announce(format!("fetching Kafka {version} with Maven"));
+        let kafka = Installation::find(args.kafka.as_deref(), &cache, fetching).map_err(refusal)?;
+        if let Some(obstacle) = obstacles::wrong_release(&loaded.scenario, &kafka) {
+            return Err(refusal(obstacle));
+        }
+        let mut versions = seeds
+            .iter()
+            .map(|seed| case_on_kafka(&loaded.scenario, *seed).cluster.config.version);
+        if let Some(version) = versions.find(|version| !kafka.version().starts_with(&format!("{version}."))) {
+            announce(format!(
+                "warning: the scenario follows Kafka {version}, but the jars are those of {}, which can behave differently\n  \
+                 hint: pass `--kafka {}`, or change `version` in `[cluster]`",
+                terminal(kafka.version()),
+                version.release()
+            ));
+        }
+        let store = args.out.as_deref().map_or_else(|| Store::by_time(wall::now), Store::at);
+        store.prepare()?;
+        host.destinations.claim_chosen()?;
+        let mut time = VirtualTime::new()?;
+        time.interrupted = signals::interruption();
+        let executor = OnKafka { kafka, time };
+        let preparing = || {
+            announce(format!(
+                "preparing Kafka {} for its first use",
+                executor.kafka.version()
+            ))
+        };
+        executor.warm_up(preparing).map_err(PlanError::Host)?;
+        Ok(Confirmation {
+            args,
+            host,
+            loaded,
+            seeds,
+            sought,
+            unjudged,
+            not_checked,
+            executor,
+            store: store.with_plots(!args.no_plots),
+            interrupted: signals::set_by_signals(Arc::default()),
+        })
+    }
+
+    fn run(&self, voice: &mut Voice) -> Result<Exit, PlanError> {
+        let scenario = &self.loaded.scenario;
+        voice.remark(format!(
+            "trial {}: {} on Kafka {}, looking for {}",
+            identity::build(),
+            terminal(&scenario.name),
+            self.executor.kafka.version(),
+            self.sought.title()
+        ));
+        voice.flush();
+        let watchdog = Watchdog::new(self.args.wall_limit);
+        let around = |job: &Job, execute: Execute<'_>| {
+            let watched = watchdog.watch(scenario, job.seed, false);
+            let mut finished = execute(Wanted {
+                gauge: Some(&watched.gauge),
+                ..Wanted::files()
+            })?;
+            self.label(&mut finished);
+            Ok(finished)
+        };
+        let engine = Engine {
+            scenarios: vec![scenario],
+            executor: &self.executor,
+            around: &around,
+            evidence: story::evidence,
+            threads: self.threads(),
+            store: &self.store,
+            per_signature: 0,
+            at_most: 0,
+            keeps_expected: false,
+            keeps_all: true,
+            is_last: &|_, outcome| {
+                self.executor.time.interrupted.load(Ordering::Relaxed)
+                    || self.args.fail_fast && self.sought.shown_by(outcome).is_some()
+            },
+        };
+        let progress = Mutex::new(Progress::new(
+            Some(self.seeds.len() as u64),
+            voice.terminal,
+            voice.is_quiet(),
+        ));
+        let jobs = self.seeds.iter().map(|&seed| Job {
+            seed,
+            keep: true,
+            returns_record: !self.args.no_plots,
+            ..Job::default()
+        });
+        let mut results = Results::default();
+        let mut swept = watchdog.patrolled(&progress, || {
+            engine.sweep(vec![Tally::default()], jobs, |_, finished, _| {
+                let mut progress = progress.lock().unwrap_or_else(PoisonError::into_inner);
+                progress.trial(&scenario.name, &finished.outcome, finished.wall);
+                progress.suspend(|| self.count(finished, &mut results, voice));
+            })
+        });
+        progress.into_inner().unwrap_or_else(PoisonError::into_inner).end();
+        if let Some(error) = swept.error {
+            return Err(PlanError::Host(error));
+        }
+        if let Err(error) = self.write_pages(&swept, &results, voice) {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
+        let mut exit = self.conclude(&results, &swept.tallies[0], voice);
+        for trouble in swept.troubles {
+            voice.report(format!("error: {trouble}\n"));
+            exit = exit.or_worse(Exit::Internal);
+        }
+        Ok(exit)
+    }
+
+    /// Makes a trial's report say where it ran, what was not checked, and how to repeat it there.
+    fn label(&self, finished: &mut Finished) {
+        let version = self.executor.kafka.version();
+        let outcome = &mut finished.outcome;
+        outcome.untested.extend_from_slice(&self.not_checked);
+        outcome.details.requirements.merge(self.unjudged.clone());
+        if !self.args.exec {
+            // The scenario has no real program, and so no output.
+            outcome.details.checked = None;
+        }
+        if let Some(record) = &mut outcome.record {
+            record.untested.extend_from_slice(&self.not_checked);
+            record.details.requirements.clone_from(&outcome.details.requirements);
+            record.details.checked.clone_from(&outcome.details.checked);
+        }
+        let Some(timeline) = &mut outcome.timeline else { return };
+        let exec = plan::exec_flag(&self.loaded.scenario);
+        timeline.commands = vec![Command {
+            purpose: Purpose::Replay,
+            label: format!("Repeat it on Kafka {version}, from this folder"),
+            command: format!(
+                "trial confirm {SCENARIO_FILE}{exec} --kafka {version} --seed {}",
+                outcome.seed
+            ),
+        }];
+        timeline.omissions.push(format!(
+            "This trial ran on Apache Kafka {version}. The brokers' events are derived from their files and responses, \
+             and the messages between them are not shown. Their own logs are the files kafka.*.log."
+        ));
+    }
+
+    fn count(&self, mut finished: Finished, results: &mut Results, voice: &mut Voice) {
+        if let Some(record) = finished.outcome.record.take()
+            && results.curves.len() < bands::SEEDS
+        {
+            let mut curves = Curves::of(&record);
+            curves.replay = self.repeat_command(record.seed);
+            results.curves.push(curves);
+        }
+        let outcome = &finished.outcome;
+        let shown = self.sought.shown_by(outcome);
+        let confirmed = shown.is_some();
+        let scenario = &self.loaded.scenario;
+        let trial = TrialLine::of(scenario, outcome, finished.wall);
+        let is_idle = !outcome.plan.is_empty() && outcome.faults_fired() == 0;
+        let case = case_on_kafka(scenario, outcome.seed);
+        let has_readers = !case.consumers.is_empty() || !case.workers.is_empty();
+        let failure = outcome
+            .judgement
+            .failure()
+            .map(|signature| signature.readable())
+            .unwrap_or_default();
+        let (exit, text) = match (shown, Exit::of(outcome.judgement.word)) {
+            (Some(shown), _) => (Exit::Violation, shown),
+            (None, Exit::AsExpected) if is_idle => (Exit::Inconclusive, "inconclusive".to_owned()),
+            (None, Exit::AsExpected) if has_readers && trial.records_consumed == 0 => (
+                Exit::Inconclusive,
+                "inconclusive, since no record was consumed".to_owned(),
+            ),
+            (None, Exit::AsExpected) => (Exit::AsExpected, "not seen".to_owned()),
+            (None, Exit::Violation) => (Exit::Violation, format!("failed differently: {failure}")),
+            (None, exit) => (exit, failure),
+        };
+        results.tried += 1;
+        results.confirmed += u64::from(confirmed);
+        results.failed_differently += u64::from(!confirmed && exit == Exit::Violation);
+        results.undecided += u64::from(!matches!(exit, Exit::Violation | Exit::AsExpected));
+        results.exit = Some(results.exit.map_or(exit, |worst| worst.or_worse(exit)));
+        voice.remark(format!(
+            "  seed {}: {}; {} of {} faults took effect, digest {:016x}",
+            outcome.seed,
+            terminal(&text),
+            outcome.faults_fired(),
+            outcome.plan.len(),
+            outcome.digest
+        ));
+        voice.json(&JsonLine {
+            trial,
+            kafka: self.executor.kafka.version(),
+            confirmed,
+        });
+        voice.flush();
+        let rank = (confirmed, exit != Exit::AsExpected);
+        if results.example.as_ref().is_none_or(|(best, _)| rank > *best) {
+            results.example = Some((rank, finished));
+        }
+    }
+
+    fn conclude(&self, results: &Results, tally: &Tally, voice: &mut Voice) -> Exit {
+        let (Some((_, example)), Some(exit)) = (&results.example, results.exit) else {
+            return Exit::Inconclusive;
+        };
+        voice.remark(format!(
+            "\nseed {}: {}",
+            example.outcome.seed,
+            story::story(&example.outcome)
+        ));
+        if let Some(line) = example.folder.as_deref().and_then(report_line) {
+            voice.say(line);
+        }
+        if let Some(line) = tally.details.checked_line() {
+            voice.say(terminal(&line));
+        }
+        let requirements = Listing::of(tally.details.requirements.clone());
+        say_not_checked(&requirements, voice);
+        // A failure that cannot be seen must not look like a pass.
+        let hidden = if self.sought.is_hidden {
+            Exit::Inconclusive
+        } else {
+            Exit::AsExpected
+        };
+        let conclusion = Conclusion::new(exit.or_worse(hidden), requirements).stated(self.conclusion(results));
+        let concluded = conclusion.finish(self.args.strict, voice);
+        if exit != Exit::AsExpected {
+            voice.say(format!("  repeat: {}", self.repeat_command(example.outcome.seed)));
+        }
+        concluded
+    }
+
+    fn conclusion(&self, results: &Results) -> String {
+        let version = self.executor.kafka.version();
+        let mut text = match (results.confirmed, results.tried - results.undecided) {
+            (_, 0) => format!("no verdict on Kafka {version}"),
+            (0, decided) => format!(
+                "not seen in {} on Kafka {version}, which refutes nothing",
+                counted(decided, "seed")
+            ),
+            (count, _) => format!(
+                "confirmed on Kafka {version} in {count} of {}",
+                counted(results.tried, "seed")
+            ),
+        };
+        for (count, how) in [
+            (results.failed_differently, "failed differently"),
+            (results.undecided, "inconclusive"),
+        ] {
+            text.extend((count > 0).then(|| format!("; {} {how}", counted(count, "seed"))));
+        }
+        text
+    }
+
+    fn threads(&self) -> usize {
+        self.args
+            .jobs
+            .map_or_else(|| threads(None).min(MAX_DEFAULT_JOBS), usize::from)
+    }
+
+    fn repeat_command(&self, seed: u64) -> String {
+        let word = |path: &Path| shell_word(&path.to_string_lossy());
+        let exec = if self.args.exec { " --exec" } else { "" };
+        let mut command = format!("trial confirm {}{exec} --seed {seed}", word(&self.args.file));
+        command.extend(
+            self.args
+                .kafka
+                .as_deref()
+                .map(|kafka| format!(" --kafka {}", word(kafka))),
+        );
+        let overrides = self.args.overrides.arguments();
+        let overrides = overrides.into_iter().map(sim_scenario::secrets::masked_assignment);
+        command.extend(overrides.map(|argument| format!(" {}", shell_word(&argument))));
+        command.extend((!self.host.command.is_empty()).then_some(" --"));
+        command.extend(
+            self.host
+                .command
+                .iter()
+                .map(|argument| format!(" {}", word(argument.as_ref()))),
+        );
+        command
+    }
+}
+
+fn unjudged_in(scenario: &Scenario, seeds: &[u64], sought: &Sought) -> Requirements {
+    let mut all = Requirements::default();
+    for check in &sought.unchecked {
+        let reason = format!("{}, which {NEEDS_MODEL}", check.name());
+        all.set(Requirement::open(Kind::Expect, check.title()).unknown(reason));
+    }
+    for seed in seeds {
+        for requirement in unjudged(&scenario.case(drawing_seed(scenario, *seed))) {
+            all.set(requirement);
+        }
+    }
+    all
+}
+
+fn load(args: &ConfirmArgs, host: &Host) -> Result<Loaded, PlanError> {
+    let kept = args.file.join(SCENARIO_FILE);
+    let file = if kept.is_file() { &kept } else { &args.file };
+    if args.exec {
+        return plan::load_to_exec(file, &host.command, &args.overrides);
+    }
+    let loaded = load_simulated(file, &args.overrides)?;
+    if needs_exec(&loaded.scenario) {
+        Err(PlanError::NeedsExec(loaded.scenario.name))
+    } else {
+        Ok(loaded)
+    }
+}
+
+fn seeds(args: &ConfirmArgs) -> Result<Vec<u64>, PlanError> {
+    let range = args.seeds.0.clone();
+    match args.seed {
+        Some(seed) => Ok(vec![seed.0]),
+        None if range.is_empty() => Err(PlanError::NoSeeds(range.start)),
+        None if range.end - range.start > MAX_SEEDS as u64 => Err(refusal(format!(
+            "`confirm` tries at most {MAX_SEEDS} seeds\n  hint: search with `trial hunt`, and confirm what it finds"
+        ))),
+        None => Ok(range.collect()),
+    }
+}

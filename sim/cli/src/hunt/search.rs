@@ -1,0 +1,307 @@
+//! Gives the rounds of a hunt to the sweep engine until the budget is spent.
+
+use core::time::Duration;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+use serde::Serialize;
+use sim_events::checks::Word;
+use sim_hunt::{Hunt, Planned, signature};
+use sim_runner::sweep::engine::{Engine, Execute, Job};
+use sim_runner::sweep::executor::Finished;
+use sim_runner::sweep::story;
+use sim_runner::sweep::tally::Tally;
+use sim_runner::sweep::wall::Stopwatch;
+use sim_runner::trial::{Outcome, Wanted};
+use sim_scenario::scenario::Scenario;
+
+use super::Error;
+use super::budget::Budget;
+use super::confirm::{Reruns, Suspect, Suspects};
+use super::findings::Findings;
+use super::unconfirmed::Pending;
+use crate::args::hunt::HuntArgs;
+use crate::backend::Backend;
+use crate::line::TrialLine;
+use crate::progress::Progress;
+use crate::signals::set_by_signals;
+use crate::voice::Voice;
+use crate::watchdog::Watchdog;
+
+/// How much work a killed hunt of simulated clients loses at most. One of real programs saves after every trial.
+const SAVE_EVERY: Duration = Duration::from_secs(30);
+
+/// The line of `--json`.
+#[derive(Serialize)]
+pub struct Line<'a> {
+    #[serde(flatten)]
+    pub trial: TrialLine,
+    /// If true, the seed does not give this trial with the scenario's own file.
+    pub mutated: bool,
+    /// The names of its derived faults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub derived: Option<&'a [String]>,
+    /// Whether its programs could start from images. A replay then has another digest.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub warm: bool,
+    /// Whether it is an earlier finding that still fails.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub earlier: bool,
+}
+
+pub struct Search<'a> {
+    pub args: &'a HuntArgs,
+    pub backend: &'a Backend<'a>,
+    pub budget: &'a Budget,
+    pub ends_at_failure: bool,
+}
+
+/// Takes the trials in their order.
+struct Collector<'a, 'h, 'f> {
+    hunt: &'a mut Hunt<'h>,
+    findings: &'a mut Findings<'f>,
+    voice: &'a mut Voice,
+    progress: &'a Mutex<Progress>,
+    budget: &'a Budget,
+    trials: u64,
+    saved: Stopwatch,
+    has_ended: bool,
+}
+
+impl Search<'_> {
+    /// Returns why a trial could not be run, if that ended the search.
+    pub fn run(
+        &self,
+        hunt: &mut Hunt<'_>,
+        findings: &mut Findings<'_>,
+        voice: &mut Voice,
+    ) -> Result<Option<io::Error>, Error> {
+        let has_bar = voice.terminal && self.args.profile.is_none();
+        let progress = Mutex::new(Progress::new(self.args.trials, has_bar, voice.is_quiet()));
+        let mut watchdog = Watchdog::new(None);
+        watchdog.interrupted = Arc::clone(&self.backend.stop);
+        // The engine cancels its executor at the last trial, which must not stop the shrinking.
+        let backend = self.backend.stopped_by(set_by_signals(Arc::default()));
+        let mut collector = Collector {
+            hunt,
+            findings,
+            voice,
+            progress: &progress,
+            budget: self.budget,
+            trials: 0,
+            saved: Stopwatch::start(),
+            has_ended: false,
+        };
+        let searched = watchdog.patrolled(&progress, || {
+            while !collector.has_ended && self.allows(collector.trials) {
+                if let Some(error) = self.round(&backend, &watchdog, &mut collector)? {
+                    return Ok(Some(error));
+                }
+            }
+            Ok(None)
+        });
+        progress.into_inner().expect("progress does not panic").end();
+        searched
+    }
+
+    fn has_time(&self) -> bool {
+        self.budget.for_search() != Some(Duration::ZERO)
+    }
+
+    /// Whether the trial with this number may begin. However short the time, the first may.
+    fn allows(&self, number: u64) -> bool {
+        let has_time = number == 0 || self.has_time();
+        has_time && self.args.trials.is_none_or(|trials| number < trials) && !self.backend.is_stopped()
+    }
+
+    /// Each planned trial is a scenario of the engine.
+    fn round(
+        &self,
+        backend: &Backend<'_>,
+        watchdog: &Watchdog,
+        collector: &mut Collector<'_, '_, '_>,
+    ) -> Result<Option<io::Error>, Error> {
+        let round = collector.hunt.plan();
+        let files = collector.findings.scenarios;
+        let cases = Vec::from_iter(
+            round
+                .iter()
+                .map(|planned| planned.case().unwrap_or(&files[planned.source].scenario)),
+        );
+        let executor = backend.warm();
+        let cold = backend.cold();
+        let progress = collector.progress;
+        let reruns = Reruns {
+            cold: &*cold,
+            is_search_warm: backend.is_warm(),
+            on_suspect: &|| progress.lock().expect("progress does not panic").unconfirmed += 1,
+            has_time: &|| self.has_time(),
+        };
+        let suspects = Suspects::new(reruns, collector.findings.known());
+        let pending = Pending::new(collector.findings.folder);
+        let first = collector.trials;
+        let is_virtual_time = backend.runs_programs() && !backend.is_real_time();
+        // A cold trial of real programs is not run again for its files.
+        let records = backend.runs_programs() && !backend.is_warm();
+        let around = |job: &Job, execute: Execute<'_>| {
+            let watched = watchdog.watch(cases[job.scenario], job.seed, false);
+            // The first trial always ends, so that a series of short hunts gets past a long one.
+            if is_virtual_time
+                && (first > 0 || job.scenario > 0)
+                && let Some(time) = self.budget.for_search()
+            {
+                watched.abandon_after(time);
+            }
+            let wanted = Wanted {
+                record: records,
+                timeline: records,
+                reached: true,
+                ..Wanted::default()
+            };
+            let mut finished = execute(Wanted {
+                gauge: Some(&watched.gauge),
+                ..wanted
+            })?;
+            let is_cut_off = watched.gauge.reason().is_some();
+            drop(watched);
+            // A new violation is worth a whole cold trial. A warm one gets it in `examine`.
+            let word = finished.outcome.judgement.word;
+            let new = suspects.first_new(job.scenario, cases[job.scenario], &finished);
+            let is_suspect = backend.runs_programs() && word == Word::Violation && new.is_some();
+            if let Some((_, key)) = new.filter(|_| matches!(word, Word::Violation | Word::Missed))
+                && (backend.runs_programs() || self.backend.is_stopped())
+            {
+                pending
+                    .add(job.scenario, cases[job.scenario], key, &finished)
+                    .map_err(io::Error::other)?;
+            }
+            let is_abandoned = is_cut_off && !is_suspect;
+            if is_cut_off && is_suspect && !backend.is_warm() && !backend.is_stopped() && !self.backend.is_stopped() {
+                finished = execute(wanted)?;
+            }
+            let mut finished = if backend.runs_programs() && !backend.is_stopped() && !is_abandoned {
+                let derived = round[job.scenario].derived().filter(|_| is_virtual_time);
+                let prolonged = derived.and_then(|derived| derived.prolonged(&finished.outcome));
+                let needed_time = prolonged.is_some();
+                let counted = suspects.examine(job.scenario, cases[job.scenario], prolonged, finished)?;
+                if needed_time && !backend.is_stopped() {
+                    pending.remove(job.scenario);
+                }
+                counted
+            } else {
+                finished
+            };
+            finished.is_cut_off = is_abandoned || self.backend.is_stopped() || backend.is_stopped();
+            Ok(finished)
+        };
+        let is_last = |job: &Job, outcome: &Outcome| {
+            // Under derived faults, a bug that makes one trial inconclusive often gives a later one a violation.
+            let is_open = round[job.scenario].derived().is_some() && outcome.judgement.word == Word::Inconclusive;
+            // A trial that was abandoned must not cancel the confirmation of another.
+            let is_open = is_open || outcome.judgement.word == Word::Inconclusive && !self.has_time();
+            self.ends_at_failure && signature(outcome).is_some() && !is_open && !outcome.judgement.is_model_defect()
+        };
+        let engine = Engine {
+            scenarios: cases.clone(),
+            executor: &*executor,
+            around: &around,
+            evidence: story::evidence,
+            threads: backend.threads,
+            store: collector.findings.store,
+            per_signature: 0,
+            at_most: 0,
+            keeps_expected: false,
+            keeps_all: false,
+            is_last: &is_last,
+        };
+        let jobs = round
+            .iter()
+            .enumerate()
+            .take_while(|(place, _)| self.allows(first + *place as u64) && !backend.is_stopped());
+        let jobs = jobs.map(|(scenario, planned)| Job {
+            scenario,
+            seed: planned.seed,
+            ..Job::default()
+        });
+        let mut collected = Ok(());
+        let mut has_gap = false;
+        let swept = engine.sweep(vec![Tally::default(); round.len()], jobs, |job, finished, _| {
+            // A resumed hunt goes on after the last trial that counted, so only a new failure counts after a gap.
+            has_gap |= finished.is_cut_off;
+            let place = job.scenario;
+            let suspect = suspects.take(place);
+            if collector.has_ended || finished.is_cut_off || has_gap && suspect.is_none() {
+                return;
+            }
+            collector.has_ended = is_last(job, &finished.outcome);
+            if collector.findings.is_new(&cases[place].name, &finished.outcome)
+                && finished.outcome.judgement.word > Word::Inconclusive
+            {
+                pending.remove(place);
+            }
+            collected = collector.take(&round[place], cases[place], finished, suspect, backend);
+            if collected.is_err() {
+                collector.has_ended = true;
+                executor.cancel();
+            }
+        });
+        pending.finish(&mut collector.hunt.corpus, collector.has_ended);
+        collector.has_ended |= has_gap;
+        collected.map(|()| swept.error.filter(|_| !self.backend.is_stopped()))
+    }
+}
+
+impl Collector<'_, '_, '_> {
+    fn take(
+        &mut self,
+        planned: &Planned,
+        case: &Scenario,
+        mut finished: Finished,
+        mut suspect: Option<Suspect>,
+        backend: &Backend<'_>,
+    ) -> Result<(), Error> {
+        let name = &case.name;
+        let was_suspect = suspect.is_some();
+        // A trial before it may have confirmed the signature meanwhile. The result must not depend on that race.
+        let is_known = |suspect: &mut Suspect| {
+            !self
+                .findings
+                .is_new(name, &suspect.warm.as_ref().unwrap_or(&suspect.cold).outcome)
+        };
+        if let Some(known) = suspect.take_if(is_known) {
+            finished = known.warm.unwrap_or(known.cold);
+        }
+        let scenario = suspect.as_ref().map_or(case, |suspect| &suspect.scenario);
+        self.hunt.name_faults(planned, &mut finished.outcome);
+        let Finished { outcome, wall, .. } = &finished;
+        self.trials += 1;
+        self.hunt.absorb(planned, scenario, outcome, *wall);
+        let mut progress = self.progress.lock().expect("progress does not panic");
+        progress.unconfirmed -= u64::from(was_suspect);
+        progress.trial(name, outcome, *wall);
+        if self.voice.is_json() {
+            self.voice.json(&Line {
+                trial: TrialLine::of(scenario, outcome, *wall),
+                mutated: planned.case().is_some() || outcome.seed != planned.seed,
+                derived: planned.derived().map(|derived| &derived.names[..]),
+                warm: backend.is_warm() && suspect.is_none(),
+                earlier: false,
+            });
+        }
+        let is_new = self.findings.is_new(name, outcome);
+        if is_new || backend.runs_programs() || self.saved.elapsed() >= SAVE_EVERY {
+            self.hunt.corpus.save(self.findings.folder)?;
+            self.saved = Stopwatch::start();
+        }
+        if is_new {
+            self.budget.note_finding();
+            progress.suspend(|| self.findings.write_new(&self.hunt.corpus, self.voice))?;
+        }
+        if let Some(Suspect { scenario, cold, warm }) = suspect.filter(|_| is_new) {
+            let has_repeated = warm.is_some_and(|warm| warm.outcome.digest == cold.outcome.digest);
+            self.findings
+                .keep_confirmed(&scenario, cold, has_repeated, &self.hunt.corpus)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,133 @@
+//! Keeps each new failure from the moment that it is seen, so that one which no rerun confirms is still reported.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use reports::escape::relative_path;
+use reports::requirements::{Requirement, Status};
+use reports::run::{FailureSummary, ScenarioSummary};
+use sim_events::checks::{Word, readable};
+use sim_hunt::Corpus;
+use sim_hunt::corpus::{Hunted, Unconfirmed};
+use sim_runner::sweep::executor::Finished;
+use sim_runner::sweep::keep::{KeepError, keep_finished_in};
+use sim_runner::sweep::{identity, story};
+use sim_runner::trial::outcome::Signature;
+use sim_scenario::scenario::Scenario;
+
+use crate::summary::command;
+
+/// The failures of a round that are waiting for their confirmation.
+pub struct Pending {
+    folder: PathBuf,
+    /// By the index of the trial in its round: the scenario's name, the key, and the failure.
+    failures: Mutex<BTreeMap<usize, (String, String, Unconfirmed)>>,
+}
+
+impl Pending {
+    /// `folder` is that of the hunt.
+    pub fn new(folder: &Path) -> Pending {
+        Pending {
+            folder: folder.join("unconfirmed"),
+            failures: Mutex::default(),
+        }
+    }
+
+    /// Keeps a trial that has failed with this key, with its recording.
+    pub fn add(&self, index: usize, scenario: &Scenario, key: String, trial: &Finished) -> Result<(), KeepError> {
+        let outcome = &trial.outcome;
+        let name = format!("{}-{}-{index}", outcome.seed, &identity::hash([key.as_str()])[..8]);
+        let folder = self.folder.join(relative_path(&scenario.name)).join(name);
+        keep_finished_in(&folder, scenario, trial, false)?;
+        let mut missed = outcome.details.requirements.clone();
+        missed.retain(|one| one.status == Status::Missed);
+        let failure = Unconfirmed {
+            seed: outcome.seed,
+            evidence: story::evidence(outcome),
+            replay: match trial.scratch {
+                Some(_) => command("replay", &folder, "", &[]),
+                None => command(
+                    "replay",
+                    &folder.join("scenario.toml"),
+                    &format!(
+                        " --seed {}{}",
+                        outcome.seed,
+                        crate::summary::digest_flag(outcome.digest)
+                    ),
+                    &[],
+                ),
+            },
+            folder,
+            missed,
+        };
+        self.lock().insert(index, (scenario.name.clone(), key, failure));
+        Ok(())
+    }
+
+    /// Forgets a failure that a rerun has explained.
+    pub fn remove(&self, index: usize) {
+        if let Some((_, _, failure)) = self.lock().remove(&index) {
+            delete(&failure);
+        }
+    }
+
+    /// Adds the rest to the corpus, once for each key. A hunt that has ended at a finding needs no others.
+    pub fn finish(self, corpus: &mut Corpus, has_ended_at_finding: bool) {
+        for (name, key, failure) in core::mem::take(&mut *self.lock()).into_values() {
+            let hunted = corpus.scenarios.entry(name).or_default();
+            let known = hunted.unconfirmed.get(&key);
+            if known.is_none() && !has_ended_at_finding && !hunted.findings.contains_key(&key) {
+                hunted.unconfirmed.insert(key, failure);
+            } else if known.is_none_or(|known| known.folder != failure.folder) {
+                delete(&failure);
+            }
+        }
+        // Only folders that are empty go.
+        for name in corpus.scenarios.keys() {
+            let folder = self.folder.join(relative_path(name));
+            for folder in folder.ancestors().take_while(|folder| folder.starts_with(&self.folder)) {
+                let _ = fs::remove_dir(folder);
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, (String, String, Unconfirmed)>> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn delete(failure: &Unconfirmed) {
+    // A folder that stays behind is named nowhere.
+    let _ = reports::whole::remove_folder(&failure.folder);
+}
+
+/// Makes each failure that no trial has confirmed an inconclusive one, and leaves what it missed not checked.
+pub fn report(hunted: &Hunted, summary: &mut ScenarioSummary) {
+    for (key, failure) in hunted
+        .unconfirmed
+        .iter()
+        .filter(|(key, _)| !hunted.findings.contains_key(*key))
+    {
+        let why = "no rerun from a cold start had it, or the hunt ended first";
+        summary.failures.push(FailureSummary {
+            signature: Signature::Inconclusive(format!("unconfirmed failure ({})", readable(key))).to_string(),
+            title: None,
+            verdict: Some(Word::Inconclusive),
+            check: None,
+            count: 1,
+            seed: failure.seed,
+            evidence: format!(
+                "{}\n{why}; the trial is in {}",
+                failure.evidence.trim_end(),
+                failure.folder.display()
+            ),
+            replay: failure.replay.clone(),
+        });
+        for Requirement { kind, name, .. } in failure.missed.iter() {
+            let doubt = Requirement::open(*kind, name).unknown("a trial missed it, and no rerun confirmed that");
+            summary.row.details.requirements.add(doubt);
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! One trial as one JSON object, for machines.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use reports::details::Details;
+use reports::findings::Identified;
+use reports::latency::{Percentiles, Span};
+use reports::record::{FindingLine, Measured, RunRecord};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sim_events::checks::{Word, title};
+use sim_runner::sweep::Ruled;
+use sim_runner::trial::Outcome;
+use sim_scenario::scenario::Scenario;
+
+/// The line that `--json` prints for each trial.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct TrialLine {
+    /// The scenario's name.
+    pub scenario: String,
+    /// The seed.
+    pub seed: u64,
+    /// In one word.
+    pub verdict: Word,
+    /// Whether that is what the scenario expects.
+    pub as_expected: bool,
+    /// Equal for failures of one cause; null without one.
+    pub signature: Option<String>,
+    /// The same with the check's name in words, if that is not its id; absent otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
+    /// One sentence about what happened; may be empty.
+    pub evidence: String,
+    /// The rolling hash of all delivered events, 16 hex digits.
+    pub digest: String,
+    /// Simulated seconds.
+    pub sim_seconds: f64,
+    /// How long it took.
+    pub wall_seconds: f64,
+    /// Records whose send was answered ok.
+    pub records_acked: u64,
+    /// Records whose send failed for certain.
+    pub records_failed: u64,
+    /// Records whose send ended with an unknown outcome.
+    pub records_unknown: u64,
+    /// Records that consumers got.
+    pub records_consumed: u64,
+    /// Delivered events.
+    pub events: u64,
+    /// The values of the scenario's measures.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub measures: Vec<Measured>,
+    /// How long records took.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub latencies: BTreeMap<Span, Percentiles>,
+    /// Faults that were planned.
+    pub faults_planned: u64,
+    /// Faults that took effect.
+    pub faults_fired: u64,
+    /// What a good verdict does not say, because it was not put to the test.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<String>,
+    /// The planted defects.
+    pub quirks: Vec<String>,
+    /// The first finding of each check and kind of ruling, also those that the contract allows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<FindingLine>,
+    /// With real programs, each distinct finding that fails the trial, or that a hunt has accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub identities: Vec<Identified>,
+    /// Notes on the scenario, why requests failed, and how records were compressed.
+    #[serde(flatten)]
+    pub details: Details,
+}
+
+impl TrialLine {
+    /// The line of a trial.
+    pub fn new(scenario: &Scenario, ruled: &Ruled) -> TrialLine {
+        let latencies = ruled.latencies.iter();
+        TrialLine {
+            scenario: scenario.name.clone(),
+            seed: ruled.seed,
+            verdict: ruled.verdict,
+            as_expected: ruled.verdict.is_as_expected(),
+            signature: ruled.signature.clone(),
+            title: ruled.signature.as_deref().and_then(title),
+            evidence: ruled.evidence.clone(),
+            digest: format!("{:016x}", ruled.digest),
+            sim_seconds: ruled.sim_time.as_secs_f64(),
+            wall_seconds: ruled.wall.as_secs_f64(),
+            records_acked: ruled.records_acked,
+            records_failed: ruled.records_failed,
+            records_unknown: ruled.records_unknown,
+            records_consumed: ruled.records_consumed,
+            events: ruled.events,
+            measures: ruled.measures.clone(),
+            latencies: latencies
+                .map(|(span, latency)| (*span, latency.percentiles()))
+                .collect(),
+            faults_planned: ruled.faults_planned,
+            faults_fired: ruled.faults_fired,
+            untested: ruled.untested.clone(),
+            quirks: scenario.quirks.clone(),
+            findings: ruled.findings.clone(),
+            identities: Vec::new(),
+            details: without_histograms(ruled.details.clone()),
+        }
+    }
+
+    pub(crate) fn of(scenario: &Scenario, outcome: &Outcome, wall: Duration) -> TrialLine {
+        TrialLine {
+            identities: outcome.identities.all.iter().map(|one| one.about.clone()).collect(),
+            ..TrialLine::new(scenario, &Ruled::of(outcome, wall))
+        }
+    }
+
+    /// The line of a stored trial that could not be repeated. A record does not count its faults, so those are null.
+    pub(crate) fn stored(record: RunRecord, quirks: Vec<String>) -> Value {
+        let line = TrialLine {
+            scenario: record.scenario,
+            seed: record.seed,
+            verdict: record.verdict,
+            as_expected: record.verdict.is_as_expected(),
+            signature: record.signature,
+            title: record.title,
+            evidence: record.evidence,
+            digest: record.digest,
+            sim_seconds: record.sim_seconds,
+            wall_seconds: 0.0,
+            records_acked: record.totals.acked,
+            records_failed: record.totals.failed,
+            records_unknown: record.totals.unknown,
+            records_consumed: record.totals.consumed,
+            events: record.events,
+            measures: record.measures,
+            latencies: BTreeMap::new(),
+            faults_planned: 0,
+            faults_fired: 0,
+            untested: record.untested,
+            quirks,
+            findings: record.findings,
+            identities: Vec::new(),
+            details: without_histograms(record.details),
+        };
+        let mut line = serde_json::to_value(line).expect("numbers and texts are JSON");
+        (line["faults_planned"], line["faults_fired"]) = (Value::Null, Value::Null);
+        line["repeated"] = false.into();
+        line
+    }
+
+    /// True when the two describe the same run: all but the wall time and the scenario's name is equal. The name
+    /// depends on whether a file was given by itself or with its folder.
+    pub fn same_run(&self, other: &TrialLine) -> bool {
+        TrialLine {
+            scenario: other.scenario.clone(),
+            wall_seconds: other.wall_seconds,
+            ..self.clone()
+        } == *other
+    }
+}
+
+/// A line has only percentiles and totals.
+fn without_histograms(mut details: Details) -> Details {
+    details.steady_latencies.clear();
+    details.account.marks.clear();
+    details.replicas.clear();
+    details
+}

@@ -1,0 +1,260 @@
+//! `trial run --exec`, `serve` and `exec`: trials with real clients.
+
+pub mod fault;
+mod selection;
+mod serving;
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use sim_programs::databases::commands as databases;
+use sim_programs::executors::real_time::{Mode, RealTime, Serving};
+use sim_programs::executors::virtual_time::{Rerun, VirtualTime};
+use sim_programs::gateway::Echo;
+use sim_programs::{portable, programs};
+use sim_runner::load::files::{self, Loaded};
+use sim_runner::sweep::keep::Store;
+use sim_runner::sweep::summary::Notes;
+use sim_runner::trial::outcome::{Guests, Unenforced};
+use sim_scenario::scenario::{Security, Time};
+
+use super::Host;
+use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
+use super::args::{RunArgs, SweepArgs};
+use super::exit::Exit;
+use super::plan::{PlanError, RunPlan, plan_live, threads};
+use super::run::{Run, open};
+use super::signals::{interruption, set_by_signals};
+use super::voice::Voice;
+
+const BROKER_PORT: u16 = 9092;
+const CONTROL_PORT: u16 = 9091;
+/// A trial in real time mostly waits.
+const REAL_TIME_JOBS_PER_CORE: usize = 4;
+
+/// The cluster of `trial serve` without a file: as fast as the host allows.
+const DEFAULT_SCENARIO: &str = r#"
+[cluster]
+brokers = 3
+network = { latency_min = "10us", latency_mean = "10us" }
+hardware = { cpu_per_request = "0s", cpu_per_byte = "0s", fsync = "0s", nic = "100GB/s", disk = "100GB/s" }
+"#;
+
+/// The flags that the three verbs share, besides those of their plan.
+struct Options {
+    bind: IpAddr,
+    advertise: Option<String>,
+    json: bool,
+    is_verbose: bool,
+}
+
+impl Options {
+    fn of(args: &LiveArgs) -> Options {
+        Options {
+            bind: args.bind,
+            advertise: args.advertise.clone(),
+            json: args.json,
+            is_verbose: args.verbose,
+        }
+    }
+}
+
+/// `trial run --exec`: runs a command or the scenarios' programs against their clusters.
+pub fn run_programs(args: &RunArgs, host: &Host) -> Exit {
+    let planned = selection::plan(args, host);
+    // Each scenario has its command and its folder by now.
+    let mode = matches!(planned, Ok((_, Time::Real))).then(|| Mode::Exec {
+        command: &[],
+        directory: PathBuf::from("."),
+    });
+    let options = Options {
+        bind: args.bind,
+        advertise: args.advertise.clone(),
+        json: args.json,
+        is_verbose: args.verbose,
+    };
+    run(planned.map(|(plan, _)| plan), mode, &options, &args.sweep, host)
+}
+
+/// Serves a cluster until it is interrupted.
+pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
+    let loaded = match &args.file {
+        Some(file) => files::load_for_real_clients(file, None),
+        None => {
+            let version = args.kafka_version.unwrap_or_default();
+            files::text_for_real_clients("serve", &format!("{DEFAULT_SCENARIO}version = \"{version}\"\n"))
+        }
+    };
+    let default_control = if args.port == BROKER_PORT { CONTROL_PORT } else { 0 };
+    let control_bind = args
+        .control_bind
+        .map(|ip| serving::token().map(|token| (ip, token)))
+        .transpose();
+    let mode = Mode::Serve(Serving {
+        port: args.port,
+        registry_port: args.registry_port,
+        advertised_ports: args.advertise_ports.clone(),
+        is_managed: args.managed,
+        no_verdict: args.no_verdict,
+        control_port: args.control_port.unwrap_or(default_control),
+        control_bind: control_bind.as_ref().ok().cloned().flatten(),
+    });
+    let sweep = SweepArgs {
+        strict: args.strict,
+        ..SweepArgs::default()
+    };
+    let plan = || {
+        let loaded = detached(loaded?.assigned_for_real_clients(&args.common.overrides.assignments, None)?)?;
+        control_bind.map_err(PlanError::Host)?;
+        serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
+        plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
+    };
+    run(plan(), Some(mode), &Options::of(&args.common), &sweep, host)
+}
+
+/// `trial exec`, which takes one file, and defaults to one seed in real time.
+pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
+    let plan = |jobs_per_core: usize, loaded: Loaded| {
+        let (jobs, variable) = (
+            args.jobs.map_or_else(|| threads(None) * jobs_per_core, usize::from),
+            host.seed_variable.as_deref(),
+        );
+        let plan = plan_live(loaded, &args.common, &args.sweep, args.seeds.as_ref(), variable)?;
+        Ok(RunPlan {
+            jobs,
+            shrink_for: args.shrink_for,
+            ..plan
+        })
+    };
+    let assignments = &args.common.overrides.assignments;
+    let time = programs::time_of(&args.file, assignments);
+    if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
+        let plan = programs::load_virtual(&args.file, &args.command, assignments)
+            .map_err(PlanError::from)
+            .and_then(|loaded| plan(1, loaded));
+        return run(plan, None, &Options::of(&args.common), &args.sweep, host);
+    }
+    // Its kept scenario must not claim that a seed repeats it.
+    let loaded = programs::read(&args.file, time.map(|_| Time::Real), assignments).map_err(PlanError::from);
+    let plan = loaded.and_then(detached).and_then(|loaded| match &loaded.scenario {
+        scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
+            Err(sim_programs::LoadError::NothingToExec.into())
+        }
+        scenario => {
+            sim_programs::containers::check_support(scenario, Time::Real).map_err(PlanError::Host)?;
+            databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
+            drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
+            plan(REAL_TIME_JOBS_PER_CORE, loaded)
+        }
+    });
+    let mode = Mode::Exec {
+        command: &args.command,
+        directory: programs::base(&args.file),
+    };
+    run(plan, Some(mode), &Options::of(&args.common), &args.sweep, host)
+}
+
+fn detached(mut loaded: Loaded) -> Result<Loaded, PlanError> {
+    portable::detach(&mut loaded, None).map_err(PlanError::Host)?;
+    Ok(loaded)
+}
+
+/// Runs the plan in real time in the given mode, and in virtual time without one.
+fn run(
+    plan: Result<RunPlan, PlanError>,
+    mode: Option<Mode<'_>>,
+    options: &Options,
+    sweep: &SweepArgs,
+    host: &Host,
+) -> Exit {
+    let mut voice = Voice::new(options.json, sweep.quiet);
+    let ran = plan.and_then(|plan| {
+        let (no_verdict, is_managed) = match &mode {
+            Some(Mode::Serve(serving)) => (serving.no_verdict, serving.is_managed),
+            _ => (false, false),
+        };
+        let temporary = no_verdict
+            .then(tempfile::tempdir)
+            .transpose()
+            .map_err(PlanError::Host)?;
+        let store = match &temporary {
+            Some(folder) => Store::at(folder.path()),
+            // A sweep does not resume, because its programs may have changed.
+            None => open(&plan, false, host)?.0,
+        };
+        let interrupted = interruption();
+        if is_managed {
+            serving::stop_on_input(Arc::clone(&interrupted));
+        }
+        for (loaded, _) in &plan.scenarios {
+            warn(loaded, mode.as_ref(), options.bind, &mut voice);
+        }
+        let echo = match mode {
+            Some(Mode::Serve(_)) => Echo::No,
+            _ if sweep.quiet || !plan.is_single_trial() => Echo::No,
+            _ if options.json => Echo::Stderr,
+            _ => Echo::Alike,
+        };
+        let Some(mode) = mode else {
+            let mut cold = VirtualTime::new()?;
+            let mut executor = cold.rerunning(Rerun::Failures);
+            executor.echo = echo;
+            executor.interrupted = Arc::clone(&interrupted);
+            // `--fail-fast` cancels the sweep's executor, and shrinking comes after that.
+            cold.interrupted = set_by_signals(Arc::default());
+            let warm = cold.warm();
+            let mut run = Run::new(plan, &executor, &store, Some(&cold.interrupted));
+            run.is_verbose = options.is_verbose;
+            run.shrinker.executor = &cold;
+            run.shrinker.quick = Some(&warm);
+            return Ok(run.complete(None, sweep, host, &mut voice));
+        };
+        let executor = RealTime {
+            bind: options.bind,
+            advertise: options.advertise.clone(),
+            store: &store,
+            interrupted: Arc::clone(&interrupted),
+            mode,
+            echo,
+        };
+        if no_verdict {
+            return Ok(serving::run_unjudged(&plan, &executor, &interrupted, &mut voice));
+        }
+        let mut run = Run::new(plan, &executor, &store, Some(&interrupted));
+        run.is_verbose = options.is_verbose;
+        Ok(run.complete(None, sweep, host, &mut voice))
+    });
+    let exit = ran.unwrap_or_else(|error| {
+        voice.report(error.render(voice.terminal));
+        error.exit()
+    });
+    voice.end(exit)
+}
+
+/// Says what should be known before waiting for a trial.
+fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, bind: IpAddr, voice: &mut Voice) {
+    if matches!(mode, Some(Mode::Serve(_))) && !loaded.scenario.programs.is_empty() {
+        voice.report("warning: the scenario's programs are not started; `trial run --exec` runs them");
+    }
+    if !bind.is_loopback() && !loaded.scenario.security.as_ref().is_some_and(Security::demands_secret) {
+        voice.report(format!(
+            "warning: listening on {} with no authentication: anyone who can reach it can read and write every topic",
+            bind
+        ));
+    }
+    // A client that waits for a coordinator needs the reason now, not in the summary.
+    if matches!(mode, Some(Mode::Serve(_))) {
+        let notes = Notes::of(&loaded.scenario, &loaded.marks);
+        for note in notes
+            .important
+            .into_iter()
+            .chain(notes.doubts.not_checked().map(|one| one.reason.clone()))
+        {
+            voice.report(format!("warning: {note}"));
+        }
+    }
+    for unenforced in Unenforced::all(&loaded.scenario, Guests::RealClients) {
+        voice.report(format!("warning: {unenforced}"));
+    }
+}

@@ -1,0 +1,188 @@
+//! How far a run is: a bar on a terminal, a line now and then elsewhere, nothing when quiet.
+
+use core::time::Duration;
+use std::io;
+use std::sync::{Mutex, PoisonError};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use reports::escape::terminal;
+use reports::numbers::{counted, rate};
+use reports::units::show_count;
+use sim_runner::sweep::executor::{Executor, Finished};
+use sim_runner::sweep::wall::Stopwatch;
+use sim_runner::trial::{Outcome, Wanted};
+use sim_scenario::scenario::Scenario;
+
+use super::voice::Voice;
+
+/// How often a line is written where there is no terminal.
+const LINE_EVERY: Duration = Duration::from_secs(10);
+
+/// The progress of one run.
+pub struct Progress {
+    shown: Shown,
+    /// Begins each line.
+    prefix: String,
+    stopwatch: Stopwatch,
+    /// Unknown if only the time ends the run.
+    total: Option<u64>,
+    done: u64,
+    failed: u64,
+    /// The failures that are being confirmed, or that wait for earlier trials to end.
+    pub unconfirmed: u64,
+    sim_seconds: f64,
+    /// The wall time of the trial that took longest, and its name.
+    slowest: (Duration, String),
+}
+
+enum Shown {
+    Nothing,
+    Lines { last: Duration },
+    Bar(ProgressBar),
+}
+
+impl Progress {
+    /// Of a run of `total` trials.
+    pub fn new(total: Option<u64>, terminal: bool, quiet: bool) -> Progress {
+        let shown = match (quiet, terminal) {
+            (true, _) => Shown::Nothing,
+            (false, false) => Shown::Lines { last: Duration::ZERO },
+            (false, true) => {
+                let (bar, template) = match total {
+                    Some(total) => (
+                        ProgressBar::new(total),
+                        "{wide_bar} {human_pos}/{human_len} · {msg} · {eta} left",
+                    ),
+                    None => (ProgressBar::no_length(), "{spinner} {human_pos} trials · {msg}"),
+                };
+                let style = ProgressStyle::with_template(template);
+                let bar = bar.with_style(style.expect("the template is right"));
+                bar.enable_steady_tick(Duration::from_millis(200));
+                Shown::Bar(bar)
+            }
+        };
+        Progress {
+            shown,
+            prefix: String::new(),
+            stopwatch: Stopwatch::start(),
+            total,
+            done: 0,
+            failed: 0,
+            unconfirmed: 0,
+            sim_seconds: 0.0,
+            slowest: (Duration::ZERO, String::new()),
+        }
+    }
+
+    /// One more trial.
+    pub fn trial(&mut self, scenario: &str, outcome: &Outcome, wall: Duration) {
+        self.done += 1;
+        self.failed += u64::from(!outcome.judgement.word.is_as_expected());
+        self.sim_seconds += outcome.sim_seconds;
+        if wall > self.slowest.0 {
+            self.slowest = (wall, format!("{scenario}, seed {}", outcome.seed));
+        }
+    }
+
+    /// Some time has passed; `running` is how far the trial is that runs longest.
+    pub fn tick(&mut self, running: Option<&str>) {
+        let elapsed = self.stopwatch.elapsed();
+        let last = (!self.slowest.0.is_zero()).then(|| self.message(elapsed));
+        let confirming = (self.unconfirmed > 0).then(|| format!("confirming {}", counted(self.unconfirmed, "failure")));
+        let parts = [confirming.as_deref(), last.as_deref(), running];
+        let message = terminal(&Vec::from_iter(parts.into_iter().flatten()).join("; "));
+        match &mut self.shown {
+            Shown::Nothing => {}
+            Shown::Lines { last } => {
+                if elapsed.saturating_sub(*last) >= LINE_EVERY && !message.is_empty() {
+                    *last = elapsed;
+                    let trials = match self.total {
+                        Some(total) => format!("{}/{} trials", show_count(self.done), show_count(total)),
+                        None => counted(self.done, "trial"),
+                    };
+                    eprintln!("{}{trials}, {message}", self.prefix);
+                }
+            }
+            Shown::Bar(bar) => {
+                bar.set_message(message);
+                bar.set_position(self.done);
+            }
+        }
+    }
+
+    /// Hides the bar while `print` writes.
+    pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &self.shown {
+            Shown::Bar(bar) => bar.suspend(print),
+            Shown::Nothing | Shown::Lines { .. } => print(),
+        }
+    }
+
+    /// Takes the bar away, so that other words can be written.
+    pub fn end(self) {
+        if let Shown::Bar(bar) = self.shown {
+            bar.finish_and_clear();
+        }
+    }
+
+    fn message(&self, elapsed: Duration) -> String {
+        let seconds = elapsed.as_secs_f64().max(1e-3);
+        format!(
+            "{}, {} simulated s/s, {}, slowest: {} ({:.2} s)",
+            rate(self.done as f64 / seconds).replace('/', " trials/"),
+            show_count((self.sim_seconds / seconds).round() as u64),
+            counted(self.failed + self.unconfirmed, "failure"),
+            self.slowest.1,
+            self.slowest.0.as_secs_f64(),
+        )
+    }
+}
+
+/// An executor that shows how many trials another has run. It writes lines, since results come in between.
+pub struct Reporting<'a> {
+    inner: &'a dyn Executor,
+    /// What the trials are for.
+    activity: &'static str,
+    is_quiet: bool,
+    /// Starts with the first trial, which may be long after this was made.
+    progress: Mutex<Option<Progress>>,
+}
+
+impl<'a> Reporting<'a> {
+    pub fn new(inner: &'a dyn Executor, activity: &'static str, voice: &Voice) -> Reporting<'a> {
+        Reporting {
+            inner,
+            activity,
+            is_quiet: voice.is_quiet(),
+            progress: Mutex::new(None),
+        }
+    }
+
+    fn with_progress(&self, update: impl FnOnce(&mut Progress)) {
+        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        update(progress.get_or_insert_with(|| Progress {
+            prefix: format!("{}: ", self.activity),
+            ..Progress::new(None, false, self.is_quiet)
+        }));
+    }
+}
+
+impl Executor for Reporting<'_> {
+    fn is_deterministic(&self) -> bool {
+        self.inner.is_deterministic()
+    }
+
+    fn runs_programs(&self) -> bool {
+        self.inner.runs_programs()
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        self.with_progress(|_| {});
+        let finished = self.inner.execute(scenario, seed, wanted)?;
+        self.with_progress(|progress| {
+            progress.trial(&scenario.name, &finished.outcome, finished.wall);
+            progress.tick(None);
+        });
+        Ok(finished)
+    }
+}

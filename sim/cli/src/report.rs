@@ -1,0 +1,322 @@
+//! `trial report`: draws the reports of a stored run or trial again, and exports them.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use reports::diagnosis::SHRUNK_FOLDER;
+use reports::escape::{relative_path, terminal};
+use reports::html::trial::{self, SERIES, TRACE, Trial};
+use reports::html::{Error, index};
+use reports::numbers::counted;
+use reports::openmetrics::Exposition;
+use reports::plot;
+use reports::record::RunRecord;
+use reports::requirements::Listing;
+use reports::run::{self, FailureSummary, RunSummary, ScenarioSummary};
+use reports::summary::SummaryRow;
+use reports::whole::{Format, Output};
+use sim_runner::sweep::keep::{KeepError, meaning, report_line};
+
+use super::args::ReportArgs;
+use super::bands::Bands;
+use super::conclusion::{Conclusion, say_not_checked};
+use super::exit::Exit;
+use super::plan::PlanError;
+use super::voice::Voice;
+use super::{drill, folder};
+
+/// Draws every trial that can be read, and reports the others.
+pub fn report(args: &ReportArgs) -> Exit {
+    let mut voice = Voice::new(false, args.quiet);
+    let exit = draw_all(args, &mut voice).unwrap_or_else(|error| fail(&error, &mut voice));
+    voice.end(exit)
+}
+
+fn draw_all(args: &ReportArgs, voice: &mut Voice) -> Result<Exit, Error> {
+    let folder = &args.folder;
+    let has_summary = folder.join(run::FILE).is_file();
+    let trials = if folder.is_dir() {
+        trial::find(folder)?
+    } else {
+        Vec::new()
+    };
+    if trials.is_empty() && !has_summary {
+        let (what, exit) = match folder.is_dir() {
+            true => ("has no stored run or trial", Exit::NothingSelected),
+            false => ("is not a folder", Exit::Usage),
+        };
+        voice.report(format!(
+            "error: {} {what}\n  hint: name the folder of a run, such as trial-runs/latest, or of one of its trials",
+            terminal(&folder.to_string_lossy())
+        ));
+        return Ok(exit);
+    }
+    if args.baseline.is_given() && folder::is_drill(folder) && !has_summary {
+        voice.report(
+            "error: `report` compares only runs\n  hint: compare drills with `trial drill FILE --baseline DIR`",
+        );
+        return Ok(Exit::Usage);
+    }
+    if let Some(Err(error)) = (args.openmetrics.as_ref()).map(|file| folder::check_export(file, Format::Metrics)) {
+        return Ok(PlanError::from(error).report(voice));
+    }
+    let refusal = folder::check(folder).err();
+    if let Some(error) = &refusal
+        && args.baseline.is_given()
+    {
+        voice.report(error.render());
+        return Ok(Exit::Usage);
+    }
+    // The trials of an unfinished run are still drawn, but they are no verdict.
+    let mut exit = match refusal {
+        Some(_) if args.strict.is_strict() => Exit::Usage,
+        _ => Exit::AsExpected,
+    };
+    let summary = has_summary.then(|| RunSummary::load(folder)).transpose();
+    let mut summary = summary.unwrap_or_else(|error| {
+        voice.report(format!(
+            "error: {error}\n  hint: the index lists only the trials that were kept"
+        ));
+        exit = Exit::Usage;
+        None
+    });
+
+    let (mut kept, mut drawn, mut without_events) = (Kept::default(), 0, 0);
+    let mut metrics = Exposition::default();
+    let mut of_trials = Listing::default();
+    let mut stored = Exit::AsExpected;
+    for path in &trials {
+        let result = Trial::load(path).and_then(|trial| {
+            let record = trial.record();
+            of_trials.add(&record.scenario, record.details.requirements.clone());
+            stored = stored.or_worse(Exit::of(record.verdict));
+            // Otherwise `folder` is not that of the trial's run, but above or below it.
+            if *path
+                == folder
+                    .join(relative_path(&record.scenario))
+                    .join(record.seed.to_string())
+            {
+                index::begin(folder)?;
+                kept.add(record);
+            }
+            // A shrunk trial has the name of its original, but another scenario.
+            if args.openmetrics.is_some() && (path == folder || !path.ends_with(SHRUNK_FOLDER)) {
+                metrics.add(record);
+            }
+            if !args.no_plots {
+                exit = exit.or_worse(draw_skipped_plots(record, path, voice));
+            }
+            draw(&trial, args).map(|()| trial.has_timeline())
+        });
+        match result {
+            Ok(has_timeline) => {
+                drawn += 1;
+                without_events += u64::from(!has_timeline);
+            }
+            Err(error) => exit = exit.or_worse(fail(&error, voice)),
+        }
+    }
+    let exports = [(args.csv, SERIES), (args.perfetto, TRACE)];
+    let exports: Vec<&str> = exports
+        .iter()
+        .filter(|(is_asked, _)| *is_asked)
+        .map(|(_, file)| *file)
+        .collect();
+    let beside = (!exports.is_empty()).then(|| format!(", with {} beside each", exports.join(" and ")));
+    voice.remark(format!(
+        "drew {}{}",
+        counted(drawn, "report"),
+        beside.unwrap_or_default()
+    ));
+    if let Some(file) = &args.openmetrics {
+        exit = exit.or_worse(export_metrics(&metrics, file, voice));
+    }
+    if without_events > 0 {
+        voice.remark(format!(
+            "note: {} stored without events; `trial replay --out` records them",
+            counted(without_events, "trial")
+        ));
+    }
+    if folder::is_drill(folder) && !has_summary {
+        return Ok(match drill::redraw(folder, voice) {
+            Ok(stored) => conclude(stored, exit, args, voice),
+            Err(failed) => exit.or_worse(failed),
+        });
+    }
+    match &mut summary {
+        Some(summary) => exit = exit.or_worse(over_seeds(summary, args, voice)),
+        None if args.baseline.is_given() => {
+            voice.report(format!(
+                "error: {} has no summary to compare with the baseline\n  hint: name the folder of a finished run",
+                terminal(&folder.to_string_lossy())
+            ));
+            exit = exit.or_worse(Exit::Usage);
+        }
+        None => {}
+    }
+    let stored = match &summary {
+        Some(summary) => Conclusion::of_run(summary).of_part(summary.is_single_shard()),
+        // The trials that a run has kept say nothing about its others.
+        None if !kept.scenarios.is_empty() => Conclusion::new(stored.or_worse(Exit::Inconclusive), of_trials),
+        None => Conclusion::new(stored, of_trials),
+    };
+    let last = match summary.is_some() || !kept.scenarios.is_empty() {
+        true => {
+            if let Some(error) = &refusal {
+                voice.report(terminal(&format!("warning: {error}")));
+            }
+            let index = match summary {
+                Some(summary) if refusal.is_none() => index::draw(folder, &summary)?,
+                Some(summary) => index::draw_without_verdict(folder, &summary)?,
+                None => index::draw_without_verdict(folder, &kept.summary())?,
+            };
+            Some(terminal(&format!("all results: {}", index.display())))
+        }
+        false => trials
+            .first()
+            .and_then(|first| report_line(first))
+            .filter(|_| drawn > 0),
+    };
+    last.into_iter().for_each(|line| voice.remark(line));
+    Ok(conclude(stored, exit, args, voice))
+}
+
+/// Repeats the stored verdict, unless `--no-strict` asks only for the drawing. `exit` is that of drawing and comparing.
+fn conclude(mut stored: Conclusion, exit: Exit, args: &ReportArgs, voice: &mut Voice) -> Exit {
+    if !args.strict.is_strict() && !args.baseline.is_given() {
+        return exit;
+    }
+    say_not_checked(&stored.requirements, voice);
+    stored.worsen(exit);
+    stored.finish(args.strict, voice)
+}
+
+fn draw(trial: &Trial<'_>, args: &ReportArgs) -> Result<(), Error> {
+    if args.csv {
+        trial.export_series()?;
+    }
+    if args.perfetto {
+        trial.export_trace()?;
+    }
+    trial.draw(meaning).map(drop)
+}
+
+/// Draws the plots over seeds and settings, and compares the run with its baseline.
+fn over_seeds(summary: &mut RunSummary, args: &ReportArgs, voice: &mut Voice) -> Exit {
+    let mut exit = Exit::AsExpected;
+    if let Some(comparison) = args.baseline.judge(summary) {
+        voice.say(comparison.text());
+        exit = comparison.exit();
+        if let Err(error) = summary.save(&args.folder) {
+            exit = exit.or_worse(PlanError::from(KeepError::at(&args.folder)(error)).report(voice));
+        }
+    }
+    let drawn = Bands::load(&[&args.folder]).and_then(|bands| {
+        bands.draw(summary, &args.folder)?;
+        reports::plot::grids(summary, &args.folder)?;
+        args.baseline.write(summary, &bands, &args.folder)
+    });
+    if let Err(error) = drawn {
+        voice.report(format!("error: failed to {error}"));
+        exit = exit.or_worse(error.exit());
+    }
+    exit
+}
+
+fn draw_skipped_plots(record: &RunRecord, folder: &Path, voice: &mut Voice) -> Exit {
+    let is_skipped = |name: &&str| !folder.join(format!("{name}.svg")).is_file();
+    let skipped = Vec::from_iter(reports::record::PLOTS.iter().copied().filter(is_skipped));
+    if let Err(error) = plot::write_chosen(record, folder, &skipped) {
+        return PlanError::from(KeepError::from(error)).report(voice);
+    }
+    Exit::AsExpected
+}
+
+fn export_metrics(metrics: &Exposition, file: &Path, voice: &mut Voice) -> Exit {
+    let name = terminal(&file.to_string_lossy());
+    if metrics.trials() == 0 {
+        voice.report(format!(
+            "error: no kept trial has metrics for {name}\n  hint: run the trials again with --keep"
+        ));
+        return Exit::NothingSelected;
+    }
+    voice.flush();
+    if let Err(error) = Output::new(file, Format::Metrics).write(metrics.to_string().as_bytes()) {
+        return PlanError::from(KeepError::at(file)(error)).report(voice);
+    }
+    voice.remark(format!(
+        "wrote the metrics of {} to {name}",
+        counted(metrics.trials() as u64, "trial")
+    ));
+    Exit::AsExpected
+}
+
+fn fail(error: &Error, voice: &mut Voice) -> Exit {
+    voice.report(format!("error: failed to {error}"));
+    match error {
+        Error::Write { cause, .. } => Exit::of_write(cause),
+        Error::Record(_) | Error::Read { .. } | Error::Format { .. } | Error::Newer { .. } => Exit::Usage,
+    }
+}
+
+/// What the kept trials say of a run that has no summary: it was interrupted, or it is an older one of `trial exec`.
+#[derive(Default)]
+struct Kept {
+    build: String,
+    scenarios: BTreeMap<String, ScenarioSummary>,
+}
+
+impl Kept {
+    fn add(&mut self, record: &RunRecord) {
+        let name = &record.scenario;
+        self.build.clone_from(&record.build);
+        let scenario = self.scenarios.entry(name.clone()).or_insert_with(|| ScenarioSummary {
+            key: name.clone(),
+            file: String::new(),
+            seeds: Vec::new(),
+            row: SummaryRow {
+                teaches: record.teaches.clone(),
+                ..SummaryRow::new(name)
+            },
+            failures: Vec::new(),
+        });
+        scenario.row.merge(SummaryRow {
+            trials: 1,
+            verdict: record.verdict,
+            detail: record.title.clone().or(record.signature.clone()).unwrap_or_default(),
+            sim_seconds: record.sim_seconds,
+            records: record.totals.acked,
+            details: record.details.clone(),
+            ..SummaryRow::new(name)
+        });
+        let Some(signature) = record.signature.clone().filter(|_| !record.verdict.is_as_expected()) else {
+            return;
+        };
+        match scenario.failures.iter_mut().find(|known| known.signature == signature) {
+            Some(known) => known.count += 1,
+            None => scenario.failures.push(FailureSummary {
+                signature,
+                title: record.title.clone(),
+                verdict: Some(record.verdict),
+                check: record.deciding_check().map(str::to_owned),
+                count: 1,
+                seed: record.seed,
+                evidence: record.evidence.clone(),
+                replay: String::new(),
+            }),
+        }
+    }
+
+    fn summary(&self) -> RunSummary {
+        RunSummary {
+            schema_version: run::SCHEMA_VERSION,
+            build: self.build.clone(),
+            scenarios: self.scenarios.values().cloned().collect(),
+            not_deterministic: Vec::new(),
+            shards: Vec::new(),
+            missing_shards: Vec::new(),
+            selection: None,
+            not_run: Default::default(),
+        }
+    }
+}

@@ -1,0 +1,392 @@
+//! What a run prints and publishes when its trials are done.
+
+use std::io;
+
+use reports::escape::terminal;
+use reports::numbers::{counted, thousands};
+use reports::requirements::{Kind, Listing, Requirement};
+use reports::run::grid::Grid;
+use reports::run::{RunSummary, SCHEMA_VERSION, ScenarioSummary};
+use sim_runner::sweep::engine::Swept;
+use sim_runner::sweep::executor::Trouble;
+use sim_runner::sweep::failures::Failures;
+use sim_runner::sweep::keep::report_line;
+use sim_runner::sweep::summary::summarize;
+use sim_runner::sweep::tally::Group;
+use sim_runner::sweep::{demands, identity, story};
+use sim_runner::trial::Outcome;
+
+use super::{Collected, Run};
+use crate::args::SweepArgs;
+use crate::conclusion::{Conclusion, say_not_checked};
+use crate::exit::Exit;
+use crate::plan::{Mode, not_run};
+use crate::publish::Publish;
+use crate::shard::Shard;
+use crate::summary::{command, digest_flag, results};
+use crate::verdict::{Occasion, verdict_text};
+use crate::voice::Voice;
+
+/// The commands that a failure names, besides `replay`.
+const DIAGNOSES: [&str; 2] = ["why", "shrink"];
+
+impl Run<'_> {
+    /// Prints and publishes the results.
+    pub(super) fn report(
+        &self,
+        mut swept: Swept,
+        collected: &Collected,
+        mut publish: Publish,
+        args: &SweepArgs,
+        voice: &mut Voice,
+    ) -> Exit {
+        let baseline = &args.baseline;
+        self.draw_comparisons(collected, &mut swept.troubles);
+        let mut summary = self.summary(&swept);
+        self.note_unrun(&mut summary, &swept);
+        if let Some(folder) = publish.folder.as_ref().filter(|_| self.plan.plots)
+            && let Err(error) = reports::plot::grids(&summary, folder)
+        {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
+        if let Some(folder) = &publish.folder
+            && let Err(error) = self.write_bands(&summary, &swept, collected, baseline, folder)
+        {
+            swept.troubles.push(Trouble::Internal(format!("failed to {error}")));
+        }
+        publish.comparison = baseline.judge(&mut summary);
+        let mut conclusion = Conclusion::of_run(&summary);
+        if let Some(comparison) = &publish.comparison {
+            conclusion.worsen(comparison.exit());
+        }
+        for trouble in &swept.troubles {
+            voice.report(format!("error: {trouble}"));
+            if let Trouble::Internal(_) = trouble {
+                conclusion.worsen(Exit::Internal);
+            }
+        }
+        if let Some(error) = &swept.error {
+            let exit = report_error(error, voice);
+            if summary.scenarios.is_empty() {
+                return exit;
+            }
+            conclusion.worsen(exit);
+        }
+        let failures = Failures::of(&summary.scenarios);
+        let mut commands = Vec::new();
+        match &collected.single {
+            Some(outcome) => {
+                self.print_trial(outcome, &summary.scenarios[0], &swept, &publish, voice);
+                say_not_checked(&Listing::of(summary.not_run.clone()), voice);
+                self.shrink(&failures, &swept, voice);
+            }
+            None => {
+                self.print_table(&summary, &swept, collected, &publish, voice);
+                if let Some((name, first)) = failures.first() {
+                    commands.extend(
+                        DIAGNOSES
+                            .iter()
+                            .filter_map(|verb| self.diagnosis_command(verb, &swept, name, first.seed)),
+                    );
+                }
+                commands.extend(match failures.first() {
+                    Some((_, first)) => Some(first.replay.clone()),
+                    None => self.repeat_missing(&summary),
+                });
+            }
+        }
+        if let Err(error) = publish.write(&summary, voice) {
+            voice.report(format!("error: {error}"));
+            conclusion.worsen(Exit::Internal);
+        }
+        let exit = conclusion.finish(args.strict, voice);
+        commands.iter().for_each(|command| voice.say(command));
+        exit
+    }
+
+    fn print_trial(
+        &self,
+        outcome: &Outcome,
+        summary: &ScenarioSummary,
+        swept: &Swept,
+        publish: &Publish,
+        voice: &mut Voice,
+    ) {
+        voice.remark(story::results(outcome));
+        if self.is_verbose || !summary.row.has_passed() {
+            voice.remark(story::remarks(outcome));
+            let notes = summary.row.important_notes.iter();
+            for warning in notes.filter(|note| !outcome.details.notes.contains(note)) {
+                voice.say(terminal(&format!("warning: {warning}")));
+            }
+        } else {
+            outcome
+                .details
+                .assumptions()
+                .for_each(|note| voice.remark(terminal(note)));
+        }
+        // The trial's own doubts are among its results, and a baseline's in the comparison.
+        let mut others = summary.row.requirements();
+        others.retain(|one| {
+            one.kind != Kind::Baseline && outcome.details.requirements.get(one.kind, &one.name).is_none()
+        });
+        say_not_checked(&Listing::of(others), voice);
+        if let Some(comparison) = &publish.comparison {
+            voice.say(comparison.text());
+        }
+        let mut lines = Vec::from_iter(publish.index_line());
+        if let Some(folder) = swept.folders.get(&(0, outcome.seed)) {
+            lines.push(terminal(&format!("files: {}", folder.display())));
+            lines.extend(report_line(folder));
+            for verb in DIAGNOSES.iter().filter(|_| outcome.judgement.failure().is_some()) {
+                let command = self.diagnosis_command(verb, swept, &summary.row.scenario, outcome.seed);
+                lines.extend(command.map(|command| format!("{verb}: {command}")));
+            }
+            lines.push(format!(
+                "replay: {}",
+                self.replay(swept, 0, outcome.seed, Some(outcome.digest))
+            ));
+        }
+        voice.remark(lines.join("\n"));
+        voice.say(verdict_text(
+            &self.plan.scenarios[0].0.scenario,
+            outcome,
+            Occasion::First,
+        ));
+        let missing = summary.row.missing();
+        if !missing.is_empty() {
+            voice.say(format!("expected, but found in no trial: {}", missing.join(", ")));
+        }
+    }
+
+    fn print_table(
+        &self,
+        summary: &RunSummary,
+        swept: &Swept,
+        collected: &Collected,
+        publish: &Publish,
+        voice: &mut Voice,
+    ) {
+        voice.say(results(summary, self.is_verbose, voice));
+        for line in self.footnotes(swept, collected) {
+            voice.say(line);
+        }
+        let failures = Failures::of(&summary.scenarios);
+        let folder = |name: &str, seed| swept.folders.get(&(self.index_of(name)?, seed)).cloned();
+        let text = failures.text(folder);
+        if !text.is_empty() {
+            voice.say(format!("\n{text}"));
+        }
+        self.shrink(&failures, swept, voice);
+        for grid in Grid::all(summary) {
+            voice.say(format!("\n{}", grid.text()));
+        }
+        if let Some(comparison) = &publish.comparison {
+            voice.say(format!("\n{}", comparison.text()));
+        }
+        let failed = failures.first().and_then(|(name, first)| folder(name, first.seed));
+        let only = match &summary.scenarios[..] {
+            [ScenarioSummary { row, .. }] => {
+                let shown = row
+                    .expected
+                    .iter()
+                    .find_map(|expected| folder(&row.scenario, expected.first_seed?));
+                shown.or_else(|| swept.folders.values().next().cloned())
+            }
+            _ => None,
+        };
+        let mut ending = Vec::from_iter(publish.index_line());
+        ending.extend(failed.or(only).and_then(|folder| report_line(&folder)));
+        voice.say(format!("\n{}", ending.join("\n")));
+    }
+
+    /// The command that runs a trial again: from its seed, or else from its recording.
+    pub(super) fn replay(&self, swept: &Swept, scenario: usize, seed: u64, digest: Option<u64>) -> String {
+        let digest = digest.map(digest_flag).unwrap_or_default();
+        if self.executor.runs_programs() {
+            // The kept scenario has the command, and says what the programs were.
+            let is_repeatable = self.executor.is_deterministic() && !swept.unrepeatable.contains(&(scenario, seed));
+            let flags = if is_repeatable {
+                format!(" --seed {seed} --exec{digest}")
+            } else {
+                String::new()
+            };
+            let folder = swept.folders.get(&(scenario, seed));
+            return folder.map_or_else(String::new, |folder| command("replay", folder, &flags, &[]));
+        }
+        let (loaded, _) = &self.plan.scenarios[scenario];
+        command(
+            "replay",
+            &loaded.path,
+            &format!(" --seed {seed}"),
+            &self.plan.overrides_of(loaded).arguments(),
+        ) + &digest
+    }
+
+    /// Plots the scenarios that share a `compare` value side by side, for the index.
+    fn draw_comparisons(&self, collected: &Collected, troubles: &mut Vec<Trouble>) {
+        for (name, records) in collected.compared.iter().filter(|(_, records)| records.len() > 1) {
+            if let Err(error) = self.store.compare(name, records) {
+                troubles.push(Trouble::Internal(format!("failed to {error}")));
+            }
+        }
+    }
+
+    fn summary(&self, swept: &Swept) -> RunSummary {
+        let plan = &self.plan;
+        let ran = swept.tallies.iter().enumerate().filter(|(_, tally)| tally.trials > 0);
+        let scenarios = ran.map(|(index, tally)| {
+            let (loaded, seeds) = &plan.scenarios[index];
+            let is_complete = match self.executor.runs_programs() {
+                false => plan.mode != Mode::One && tally.trials == seeds.end - seeds.start,
+                // No seed is known to show it, so the trials that ran must, unless one of them failed.
+                true => tally.failures.is_empty(),
+            };
+            let replay = |seed| self.replay(swept, index, seed, tally.digest(seed));
+            let mut summary = ScenarioSummary {
+                key: self.keys[index].clone(),
+                file: loaded.path.display().to_string(),
+                // Results are taken in the order of seeds, so a run that ended early has run the first ones.
+                seeds: vec![(seeds.start, seeds.start + tally.trials)],
+                ..summarize(&loaded.scenario, &self.notes[index], tally, is_complete, replay)
+            };
+            let demands = summary.row.demands.insert(demands::of(&loaded.scenario));
+            if self.executor.runs_programs() {
+                demands.design.clear();
+            } else {
+                summary.row.fingerprint = Some(identity::scenario_fingerprint(loaded));
+            }
+            if let Some((cell, _)) = plan.cells.get(&loaded.scenario.name) {
+                summary.row.cell.insert(cell.clone()).replay = replay(seeds.start);
+            }
+            summary
+        });
+        let not_deterministic = swept.troubles.iter().filter_map(|trouble| match trouble {
+            Trouble::NotDeterministic(message) => Some(message.clone()),
+            Trouble::Internal(_) => None,
+        });
+        RunSummary {
+            schema_version: SCHEMA_VERSION,
+            build: identity::build().to_owned(),
+            scenarios: scenarios.collect(),
+            not_deterministic: not_deterministic.collect(),
+            shards: plan.shard.map(Shard::numbers).into_iter().collect(),
+            missing_shards: Vec::new(),
+            selection: plan.selection.clone(),
+            not_run: plan.skipped.clone(),
+        }
+    }
+
+    /// Notes the scenarios whose trials were left out by an interruption, or for lack of time.
+    fn note_unrun(&self, summary: &mut RunSummary, swept: &Swept) {
+        if self.plan.fail_fast && !summary.word().is_as_expected() {
+            return;
+        }
+        let planned = || self.plan.scenarios.iter().zip(&swept.tallies);
+        let unrun = planned().filter(|(_, tally)| tally.trials == 0);
+        let unrun = not_run(
+            unrun.map(|((loaded, _), _)| loaded),
+            "the run ended before its first trial",
+        );
+        summary.not_run.merge(unrun);
+        let begun = planned().filter(|(_, tally)| tally.trials > 0);
+        for (((_, seeds), tally), ScenarioSummary { row, .. }) in begun.zip(&mut summary.scenarios) {
+            if tally.trials < seeds.end - seeds.start && !matches!(self.plan.mode, Mode::For(_)) {
+                let requirement = Requirement::open(Kind::Scenario, "").unknown("the run ended before its last seed");
+                row.details.requirements.set(requirement);
+            }
+        }
+    }
+
+    /// What was run, verified and kept, where that differs from what was planned.
+    fn footnotes(&self, swept: &Swept, collected: &Collected) -> Vec<String> {
+        let plan = &self.plan;
+        let mut lines = Vec::new();
+        let trials = || swept.tallies.iter().map(|tally| tally.trials);
+        let ran: u64 = trials().sum();
+        if let Mode::For(_) = plan.mode {
+            let (least, most) = (trials().min().unwrap_or(0), trials().max().unwrap_or(0));
+            let from = if least < most {
+                format!("{} to ", thousands(least))
+            } else {
+                String::new()
+            };
+            lines.push(format!("ran {from}{} per scenario", counted(most, "seed")));
+        } else if ran < plan.trials() {
+            let left = counted(plan.trials() - ran, "trial");
+            let why = match () {
+                () if swept.error.is_some() => "an error ended the run",
+                () if collected.ended_early => "the first failure ended the run",
+                () => "the run was interrupted",
+            };
+            lines.push(format!("{left} not run: {why}"));
+        }
+        if collected.verified > 0 {
+            let verified = counted(collected.verified, "trial");
+            let other = if self.executor.runs_programs() {
+                "run"
+            } else {
+                "process"
+            };
+            lines.push(format!("{verified} compared with the same in a second {other}"));
+        }
+        if plan.mode == Mode::Sweep && plan.plots && plan.out.is_none() && collected.curves.is_empty() {
+            lines.push("add `--out DIR` to plot throughput and lag over these seeds".to_owned());
+        }
+        if plan.reached {
+            lines.push(format!("\n{}\n", collected.reach));
+        }
+        if swept.not_kept > 0 && !plan.keep {
+            lines.push(format!(
+                "files of {} are not kept (at most {} per signature, --keep-at-most {}): any of them can be run again \
+                 by its seed",
+                counted(swept.not_kept, "more failing trial"),
+                Group::SEEDS,
+                plan.keep_at_most
+            ));
+        }
+        lines
+    }
+
+    /// The command that runs the first scenario again whose expected anomaly was not found.
+    fn repeat_missing(&self, summary: &RunSummary) -> Option<String> {
+        let missed = summary
+            .scenarios
+            .iter()
+            .find(|scenario| !self.executor.runs_programs() && !scenario.row.missing().is_empty())?;
+        let (loaded, seeds) = &self.plan.scenarios[self.index_of(&missed.row.scenario)?];
+        let flags = match self.plan.mode {
+            Mode::Sweep => format!(" --seeds {}..{}", seeds.start, seeds.end),
+            Mode::Own | Mode::One | Mode::For(_) => String::new(),
+        };
+        Some(command(
+            "run",
+            &loaded.path,
+            &flags,
+            &self.plan.overrides_of(loaded).arguments(),
+        ))
+    }
+
+    pub(super) fn index_of(&self, scenario: &str) -> Option<usize> {
+        self.plan
+            .scenarios
+            .iter()
+            .position(|(loaded, _)| loaded.scenario.name == scenario)
+    }
+}
+
+/// Says why the executor could not run a trial.
+pub(crate) fn report_error(error: &io::Error, voice: &mut Voice) -> Exit {
+    let (hint, exit) = match error.kind() {
+        io::ErrorKind::AddrInUse => (
+            "\n  hint: choose other ports with --port and --control-port; 0 picks free ones",
+            Exit::Usage,
+        ),
+        io::ErrorKind::AddrNotAvailable => ("\n  hint: --bind takes an address of this machine", Exit::Usage),
+        io::ErrorKind::InvalidInput => ("\n  hint: each broker needs a port, from --port on", Exit::Usage),
+        io::ErrorKind::InvalidData => ("", Exit::Usage),
+        _ => ("", Exit::Internal),
+    };
+    voice.report(format!("error: {}{hint}", terminal(&error.to_string())));
+    exit
+}

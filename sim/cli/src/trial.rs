@@ -1,0 +1,36 @@
+//! The executor of simulated clients.
+
+use std::io;
+
+use sim_runner::diagnose::Trials;
+use sim_runner::sweep::executor::{Executor, Finished};
+use sim_runner::sweep::wall::timed;
+use sim_runner::trial::{Outcome, Wanted};
+use sim_scenario::scenario::Scenario;
+
+/// Whatever runs a trial: [`sim_runner::trial::run`], or a stand-in in tests of the command.
+pub type Runner = fn(&Scenario, u64, Wanted<'_>) -> Outcome;
+
+/// Runs trials whose clients are all simulated.
+#[derive(Clone, Copy)]
+pub struct Simulator(pub Runner);
+
+impl Executor for Simulator {
+    fn is_deterministic(&self) -> bool {
+        true
+    }
+
+    fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
+        Ok(timed(seed, || self.0(scenario, seed, wanted)))
+    }
+}
+
+/// Calls `work` with what runs the trials of a diagnosis.
+pub(super) fn with_trials<T>(executor: &dyn Executor, threads: usize, work: impl FnOnce(Trials<'_>) -> T) -> T {
+    work(Trials {
+        executor,
+        quick: None,
+        programs: &[],
+        threads,
+    })
+}

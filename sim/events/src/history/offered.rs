@@ -1,0 +1,46 @@
+//! The load that a scenario's producers were offered, and the part of it that they never sent.
+
+use core::ops::Range;
+use core::time::Duration;
+
+use reports::account::Cause;
+
+use super::SimTime;
+
+/// The load of one trial.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OfferedLoad {
+    /// What the times in the producers' schedules count from.
+    pub origin: Duration,
+    /// From when the topics existed and any warm start was over, until the load or the trial ended.
+    pub period: Range<SimTime>,
+    /// What was never sent.
+    pub unsent: Vec<Unsent>,
+}
+
+/// Records that were due within one second, and were never sent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Unsent {
+    /// The topic that they were for.
+    pub topic: String,
+    /// Why they were not sent.
+    pub cause: Cause,
+    /// When the first was due.
+    pub at: SimTime,
+    /// How many there were, at least 1.
+    pub records: u64,
+}
+
+impl OfferedLoad {
+    /// Adds records that were never sent.
+    pub fn add_unsent(&mut self, topic: &str, cause: Cause, at: SimTime, records: u64) {
+        if records > 0 {
+            self.unsent.push(Unsent {
+                topic: topic.to_owned(),
+                cause,
+                at,
+                records,
+            });
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Turns attempts into an ordinary scenario.
+
+use core::time::Duration;
+
+use broker_core::random::Random;
+use sim_events::checks::Check;
+use sim_runner::trial::{Outcome, Word};
+use sim_scenario::faults::PlannedFault;
+use sim_scenario::faults::add_brokers::AddBrokers;
+use sim_scenario::faults::trigger::Counted;
+use sim_scenario::scaled::scaled;
+use sim_scenario::scenario::{RateChange, Scenario, Time, Transactions};
+
+use super::attempt::{Attempt, Sender};
+use super::catalog::disks::with_ext4;
+use super::rights::with_authorizer;
+use super::subjects::with_second_instances;
+use super::{Derived, Search, load, seconds, with_restarts, with_spare_broker};
+
+/// How many milliseconds after a response a program may be hit.
+const DELAYS: [u64; 7] = [0, 1, 5, 20, 60, 200, 600];
+/// Clients back off for up to 30 s, and the checks wait for that on top of a session timeout.
+const SETTLE: Duration = seconds(90);
+const LONGEST_SETTLE: Duration = seconds(12 * 3_600);
+/// Time for a program to show what becomes of it after a violation, for the report.
+const AFTER_VIOLATION: Duration = seconds(15);
+/// How long the load goes on after the last fault.
+const TAIL: Duration = seconds(2);
+/// A pool with a worker for each core has no race on one.
+const CORES: u32 = 4;
+
+impl Search {
+    /// The attempts of a group overlap, and the groups follow each other.
+    pub(super) fn lay_out(&self, groups: Vec<Vec<usize>>, random: &mut Random) -> Derived {
+        let mut scenario = with_restarts(self.base.clone());
+        if groups.iter().any(|group| group.len() > 1) && random.chance(0.5) {
+            scenario = with_second_instances(scenario, |name| self.scalable.contains(name));
+        }
+        let mut faults = Vec::new();
+        let mut busy = Vec::new();
+        let mut next = self.subjects.begin;
+        let mut end = next;
+        let mut settle = Duration::ZERO;
+        let mut previous: Option<(Duration, &Attempt)> = None;
+        for group in &groups {
+            let single = (group.len() == 1).then(|| &self.attempts[group[0]]);
+            let early = previous.and_then(|(start, attempt)| Some(start + attempt.lead_over(single?)?));
+            let mut at = early.unwrap_or(next) + below(seconds(1).min(self.room.to_begin / 4), random);
+            previous = Some(at).zip(single);
+            for &index in group {
+                let attempt = &self.attempts[index];
+                let origin = if attempt.is_at_start() { Duration::ZERO } else { at };
+                faults.extend(attempt.faults.iter().map(|fault| (moved(fault, origin, random), index)));
+                scenario = prepared(scenario, attempt, origin);
+                busy.extend(
+                    attempt
+                        .busy_periods()
+                        .into_iter()
+                        .map(|period| origin + period.start..origin + period.end),
+                );
+                next = next.max(at + attempt.span());
+                end = end.max(at + attempt.length);
+                settle += attempt.settle;
+                at += below(attempt.length.min(self.room.to_begin), random);
+            }
+        }
+        let duration = self.fit(&mut scenario, end, settle);
+        busy.retain(|period| period.start < duration);
+        load::thin(&mut scenario, &self.base, busy);
+        faults.retain(|(fault, _)| fault.at < duration);
+        faults.sort_by_key(|(fault, _)| fault.at);
+        for (fault, _) in &mut faults {
+            fault.until = fault.until.map(|until| until.min(duration));
+        }
+        let (faults, owners) = faults.into_iter().unzip();
+        let name =
+            |group: &Vec<usize>| Vec::from_iter(group.iter().map(|index| self.attempts[*index].name())).join(" + ");
+        let is_recovery =
+            |group: &&Vec<usize>| matches!(group[..], [index] if self.attempts[index].kind.is_combination());
+        Derived {
+            scenario: with_ext4(with_authorizer(Scenario { faults, ..scenario })),
+            recoveries: groups.iter().filter(is_recovery).count() as u64,
+            names: groups.iter().map(name).collect(),
+            owners,
+            groups,
+        }
+    }
+
+    /// Makes a scenario last beyond faults that are over at `end`, if its command allows that. Returns its duration.
+    pub(super) fn fit(&self, scenario: &mut Scenario, end: Duration, extra_settle: Duration) -> Duration {
+        let duration = match (self.subjects.command, &mut scenario.command) {
+            (Some(run), Some(command)) if run.is_load => {
+                command.ends_trial = Some(false);
+                end.max(run.end) + TAIL
+            }
+            (Some(_), _) => scenario.duration,
+            (None, _) => end + TAIL,
+        };
+        let catch_up = match self.subjects.slowness {
+            // At worst it has done nothing by the end of the faults, and does each record twice.
+            Some(slowness) => seconds(scaled(duration + extra_settle, 2.0 * slowness).as_secs()).min(LONGEST_SETTLE),
+            None => extra_settle,
+        };
+        resize(scenario, duration, self.subjects.patience() + SETTLE + catch_up);
+        scenario.limits.after_violation.get_or_insert(AFTER_VIOLATION);
+        forbid_late_failures(scenario);
+        duration
+    }
+}
+
+impl Derived {
+    /// The same trial with more time to catch up, if `outcome` is inconclusive because its `settle` was used up.
+    pub fn prolonged(&self, outcome: &Outcome) -> Option<Scenario> {
+        let Scenario { duration, settle, .. } = self.scenario;
+        let planned = duration + settle;
+        let is_undecided = outcome.judgement.word == Word::Inconclusive && !outcome.judgement.is_model_defect();
+        (is_undecided && outcome.sim_seconds >= planned.as_secs_f64()).then(|| {
+            let mut scenario = self.scenario.clone();
+            resize(
+                &mut scenario,
+                duration,
+                seconds(planned.as_secs() * 4).min(LONGEST_SETTLE),
+            );
+            scenario
+        })
+    }
+}
+
+/// These checks only warn unless a file forbids them, and a hunt would pass. A file that names one has its way.
+fn forbid_late_failures(scenario: &mut Scenario) {
+    for check in [Check::LateFailure, Check::StuckCommit] {
+        scenario.forbid_unless_named(check);
+    }
+}
+
+/// Whole milliseconds below `limit`, or none.
+fn below(limit: Duration, random: &mut Random) -> Duration {
+    Duration::from_millis(random.below(limit.as_millis().max(1) as u64))
+}
+
+fn moved(fault: &PlannedFault, origin: Duration, random: &mut Random) -> PlannedFault {
+    let mut moved = fault.clone();
+    moved.at += origin;
+    moved.until = fault.until.map(|until| until + origin);
+    // What a program does after a Kafka response may not show on the network, so only a delay can aim at it.
+    if let Some(Counted::ResponsesTo(..)) = fault.occasions.when.as_ref().map(|trigger| &trigger.counted) {
+        moved.occasions.delay = Duration::from_millis(DELAYS[random.below(DELAYS.len() as u64) as usize]);
+    }
+    moved
+}
+
+/// The scenario with the input, instances and brokers for an attempt that begins at `origin`.
+fn prepared(mut scenario: Scenario, attempt: &Attempt, origin: Duration) -> Scenario {
+    let change = |at, length, rate| RateChange {
+        length: Some(length),
+        ..RateChange::step(origin + at, rate)
+    };
+    if let Some(burst) = attempt.burst {
+        let (count, usual_rate, schedule) = match burst.sender {
+            Sender::Producers(index) => {
+                let group = &mut scenario.producers[index];
+                (group.count, group.rate, &mut group.schedule)
+            }
+            Sender::Requests(index) => {
+                let load = &mut scenario.requests[index];
+                (1, load.rate.unwrap_or_default(), &mut load.schedule)
+            }
+        };
+        let rate = f64::from(burst.records) / f64::from(count) / burst.length.as_secs_f64();
+        schedule.push(change(burst.at, burst.length, rate.ceil().max(usual_rate)));
+    }
+    for group in &mut scenario.programs {
+        if scenario.time == Some(Time::Virtual) && attempt.multicore.as_ref() == Some(&group.name) {
+            group.cores.get_or_insert(CORES);
+        }
+    }
+    if let Some(transactional) = attempt.transactional {
+        let group = &mut scenario.producers[transactional.producers];
+        group.config.transactional_id = Some(group.name.clone());
+        group.transactions.insert(Transactions::default()).abort_rate = transactional.abort_rate;
+    }
+    if let Some(odd) = attempt.odd {
+        odd.apply(&mut scenario);
+    }
+    if attempt
+        .faults
+        .iter()
+        .any(|planned| planned.fault.of_kind::<AddBrokers>().is_some())
+    {
+        scenario = with_spare_broker(scenario);
+    }
+    with_second_instances(scenario, |name| attempt.doubled.as_deref() == Some(name))
+}
+
+/// Gives a scenario another duration, and at least this much `settle`. Its measures are made for its own.
+fn resize(scenario: &mut Scenario, duration: Duration, settle: Duration) {
+    let has_default_limit = scenario.limits.sim_time == (scenario.duration + scenario.settle) * 2;
+    scenario.duration = duration;
+    scenario.settle = scenario.settle.max(settle);
+    let limit = (duration + scenario.settle) * 2;
+    scenario.limits.sim_time = if has_default_limit {
+        limit
+    } else {
+        scenario.limits.sim_time.max(limit)
+    };
+    scenario.measures.clear();
+    scenario.warm_up = Duration::ZERO;
+    for group in &mut scenario.producers {
+        group.stop = group.stop.filter(|stop| *stop < duration);
+    }
+    for load in &mut scenario.requests {
+        load.stop = load.stop.filter(|stop| *stop < duration);
+    }
+}

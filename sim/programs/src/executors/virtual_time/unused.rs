@@ -1,0 +1,30 @@
+//! Warm trials do without the databases that a run without faults has not used. An error path may still need one.
+
+use std::collections::BTreeSet;
+
+use sim_scenario::scenario::{ProgramGroup, Scenario};
+
+use crate::gateway::virtual_time::Refusal;
+
+pub(super) fn without(scenario: &Scenario, unused: &BTreeSet<String>) -> Scenario {
+    let mut scenario = scenario.clone();
+    scenario.programs.retain(|group| !unused.contains(&group.name));
+    for group in &mut scenario.programs {
+        group.depends_on.retain(|name| !unused.contains(name));
+    }
+    scenario
+}
+
+/// Whether a program may have tried to reach one of them.
+pub(super) fn were_missed(scenario: &Scenario, unused: &BTreeSet<String>, refused: &[Refusal]) -> bool {
+    let mut omitted = scenario.programs.iter().filter(|group| unused.contains(&group.name));
+    omitted.any(|group| refused.iter().any(|refusal| may_lead_to(refusal, group)))
+}
+
+fn may_lead_to(refusal: &Refusal, group: &ProgramGroup) -> bool {
+    let mut names = [group.host_name()].into_iter().chain(group.aliases.clone());
+    let published = group.ports.iter().map(|(port, _)| *port);
+    let mut ports = published.chain(group.database.as_ref().map(|database| database.port));
+    // An instance's name ends with its number.
+    names.any(|name| refusal.host.starts_with(&name.to_ascii_lowercase())) || ports.any(|port| port == refusal.port)
+}

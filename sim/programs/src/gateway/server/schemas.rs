@@ -1,0 +1,70 @@
+//! The schema registry's port, on loopback. Credentials are accepted unread.
+//!
+//! Requests are answered here at once. The world only learns of new versions, for the checks and the recording.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use sim_schemas::rest::{Api, Refusal};
+use sim_world::world::external::Arrival;
+
+use super::endpoint::{Endpoint, Limits};
+use crate::gateway::control::refuse_web_pages;
+use crate::gateway::listener::Listener;
+use crate::http::message::Response;
+
+const LIMITS: Limits = Limits {
+    request: 1 << 20,
+    connections: 256,
+    // Long enough for a program that is paused in the middle of a request.
+    lifetime: Duration::from_secs(600),
+};
+
+pub(crate) struct Schemas {
+    pub(super) endpoint: Endpoint,
+    api: Api,
+    /// Only a trial's programs can connect, so any host name will do.
+    pub is_private: bool,
+}
+
+impl Schemas {
+    pub fn new(listener: Listener, registry: sim_schemas::Registry) -> Schemas {
+        Schemas {
+            endpoint: Endpoint::new(listener, LIMITS),
+            api: Api::new(registry),
+            is_private: false,
+        }
+    }
+
+    pub(super) fn serve(&mut self, poll: &mio::Registry, now: Instant, arrivals: &mut Vec<Arrival>) {
+        for (number, mut request) in self.endpoint.receive(poll, now) {
+            if !self.is_private {
+                request = request.and_then(|request| refuse_web_pages(&request, None).map(|()| request));
+            }
+            let answer = match request {
+                // `wget --spider` and `curl -I` wait for a registry in this way.
+                Ok(request) if request.method == "HEAD" => self.api.call("GET", &request.target, &[]),
+                Ok(request) => self.api.call(&request.method, &request.target, &request.body),
+                Err((status, why)) => Err((status.into(), why)),
+            };
+            self.endpoint.respond(number, response(answer));
+        }
+        arrivals.extend(
+            self.api
+                .take_added()
+                .into_iter()
+                .map(|added| Arrival::SchemaRegistered(Box::new(added))),
+        );
+    }
+}
+
+fn response(answer: Result<Value, Refusal>) -> Response {
+    let (status, body) = match answer {
+        Ok(body) => (200, body),
+        Err((code, message)) => {
+            let status = if code < 1_000 { code } else { code / 100 };
+            (status as u16, json!({ "error_code": code, "message": message }))
+        }
+    };
+    Response::new(status, body.to_string()).with("Content-Type", "application/vnd.schemaregistry.v1+json")
+}

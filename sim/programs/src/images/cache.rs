@@ -1,0 +1,166 @@
+//! A cache of folders with a size limit, which several processes may share.
+//!
+//! An entry is built and deleted under the name [`PARTIAL`], so every other entry is whole, whenever a process is killed.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use indicatif::HumanBytes;
+
+use crate::images::digest;
+use crate::images::error::Error;
+
+/// Part of every entry's name. Raise it when their contents change; the old ones are then evicted in time.
+const FORMAT: u32 = 1;
+/// This file is locked while an entry is built or evicted.
+const LOCK: &str = "lock";
+const PARTIAL: &str = "partial";
+/// A file in each entry. Its users hold a shared lock on it, and it was modified when the last one came.
+const SIZE: &str = "size";
+
+/// The sizes beyond which an image is refused.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    /// Of the uncompressed files in all layers of an image.
+    pub image_bytes: u64,
+    /// How many those may be.
+    pub image_files: u64,
+    /// Of all entries on disk.
+    pub cache_bytes: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits {
+            image_bytes: 16 << 30,
+            image_files: 1_000_000,
+            cache_bytes: 20 << 30,
+        }
+    }
+}
+
+/// Where unpacked images are kept.
+pub struct Cache {
+    pub(crate) folder: PathBuf,
+    pub(crate) limits: Limits,
+}
+
+/// A folder in the cache, which is not evicted while this value lives.
+#[derive(Debug)]
+pub struct Entry {
+    /// Its path.
+    pub folder: PathBuf,
+    _lock: File,
+}
+
+impl Cache {
+    /// The `folder` must exist.
+    pub fn new(folder: PathBuf, limits: Limits) -> Cache {
+        Cache { folder, limits }
+    }
+
+    /// The entry for a key. If there is none, `build` fills an empty folder, and must not use the cache.
+    pub fn get_or_build(&self, key: &str, build: impl FnOnce(&Path) -> Result<(), Error>) -> Result<Entry, Error> {
+        if let Some(entry) = self.get(key) {
+            return Ok(entry);
+        }
+        let lock = File::create(self.folder.join(LOCK))?;
+        lock.lock()?;
+        if let Some(entry) = self.get(key) {
+            return Ok(entry);
+        }
+        let partial = self.folder.join(PARTIAL);
+        remove(&partial)?;
+        let built = partial.join("new");
+        fs::create_dir_all(&built)?;
+        let result = build(&built).and_then(|()| self.admit(&built, key));
+        remove(&partial)?;
+        result
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Option<Entry> {
+        Entry::open(self.path(key)).ok()
+    }
+
+    fn path(&self, key: &str) -> PathBuf {
+        self.folder
+            .join(format!("v{FORMAT}-{:.32}", digest::of(key.as_bytes())))
+    }
+
+    fn admit(&self, built: &Path, key: &str) -> Result<Entry, Error> {
+        let size = size_of_tree(built)?;
+        fs::write(built.join(SIZE), size.to_string())?;
+        self.evict_for(size)?;
+        // What an interrupted `rm -r` has left.
+        remove(&self.path(key))?;
+        fs::rename(built, self.path(key))?;
+        Ok(Entry::open(self.path(key))?)
+    }
+
+    /// Removes the least recently used entries that nobody holds, until `needed` bytes fit.
+    fn evict_for(&self, needed: u64) -> Result<(), Error> {
+        let full = || Error::CacheFull(HumanBytes(self.limits.cache_bytes).to_string());
+        let room = self.limits.cache_bytes.checked_sub(needed).ok_or_else(full)?;
+        let describe = |folder: PathBuf| {
+            let file = folder.join(SIZE);
+            let size: u64 = fs::read_to_string(&file).ok()?.parse().ok()?;
+            Some((file.metadata().ok()?.modified().ok()?, size, folder))
+        };
+        let mut entries = Vec::from_iter(fs::read_dir(&self.folder)?.filter_map(|item| describe(item.ok()?.path())));
+        entries.sort();
+        let mut total: u64 = entries.iter().map(|(_, size, _)| size).sum();
+        for (_, size, folder) in entries {
+            let lock = File::options().write(true).open(folder.join(SIZE))?;
+            if total > room && lock.try_lock().is_ok() {
+                let evicted = self.folder.join(PARTIAL).join("old");
+                fs::rename(folder, &evicted)?;
+                remove(&evicted)?;
+                total -= size;
+            }
+        }
+        if total > room { Err(full()) } else { Ok(()) }
+    }
+}
+
+impl Entry {
+    #[expect(clippy::disallowed_types, reason = "the time of use only decides what is evicted")]
+    fn open(folder: PathBuf) -> io::Result<Entry> {
+        let lock = File::open(folder.join(SIZE))?;
+        lock.lock_shared()?;
+        // It may have been evicted while we waited for the lock.
+        if folder.join(SIZE).metadata()?.ino() != lock.metadata()?.ino() {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        // A read-only cache still serves what it has.
+        let _ = lock.set_modified(std::time::SystemTime::now());
+        Ok(Entry { folder, _lock: lock })
+    }
+}
+
+fn remove(folder: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(folder) {
+        Err(cause) if cause.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+fn size_of_tree(top: &Path) -> io::Result<u64> {
+    const BLOCK: u64 = 4096;
+    let mut size = 0;
+    let mut pending = vec![top.to_owned()];
+    while let Some(folder) = pending.pop() {
+        for item in fs::read_dir(folder)? {
+            let item = item?;
+            let metadata = item.metadata()?;
+            if metadata.is_dir() {
+                size += BLOCK;
+                pending.push(item.path());
+            } else {
+                size += metadata.len().next_multiple_of(BLOCK) / metadata.nlink().max(1);
+            }
+        }
+    }
+    Ok(size)
+}

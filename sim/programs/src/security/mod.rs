@@ -1,0 +1,20 @@
+//! TLS and SASL for real clients, as a Kafka broker does them.
+//!
+//! A [`Realm`] has a trial's secrets, and makes a [`Tls`] and a [`Sasl`] for each connection. Neither has a socket or a
+//! clock, and all their randomness comes from the realm's [`Entropy`], so that a seed can repeat every byte.
+
+mod certificates;
+mod entropy;
+mod realm;
+mod sasl;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod users;
+
+pub use entropy::Entropy;
+pub use realm::{Files, Realm};
+pub use reports::secrets::Redactor;
+pub use sasl::{Answer, Route, Sasl, without_credentials};
+pub use tls::Tls;
+pub use users::{Failure, Session};

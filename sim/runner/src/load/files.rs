@@ -1,0 +1,294 @@
+//! Finds and reads scenario files, including the built-in ones ([`shipped`]).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, FileType};
+use std::path::{Component, Path, PathBuf};
+
+use sim_scenario::scenario::parse::{Parsed, parse_sources};
+use sim_scenario::scenario::{Scenario, Time};
+use sim_scenario::toml_file::assignment::Assignment;
+use sim_scenario::toml_file::error::ScenarioError;
+use sim_scenario::toml_file::reader::Marks;
+use sim_scenario::toml_file::sources::Sources;
+
+use super::include::{with_assignments, with_included};
+use super::samples::with_samples;
+use super::schemas::with_schemas;
+use super::shipped;
+use super::source_file::{canonical, show, unreadable};
+
+/// A folder that has a file of this name is searched only if a path names the folder itself.
+const ON_REQUEST: &str = ".on-request";
+
+/// A scenario file that was found, not read yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Found {
+    /// The scenario's name.
+    pub name: String,
+    /// The file as the user named it.
+    pub path: PathBuf,
+}
+
+/// A scenario and the file that says it.
+#[derive(Clone, Debug)]
+pub struct Loaded {
+    /// The file as the user named it.
+    pub path: PathBuf,
+    /// What it says, with the files that it includes.
+    pub sources: Sources,
+    /// What that means.
+    pub scenario: Scenario,
+    /// Where what stands.
+    pub marks: Marks,
+}
+
+impl Loaded {
+    /// Reads it again with some keys changed. Of earlier changes to `scenario`, only the name is kept.
+    pub fn assigned(self, assignments: &[Assignment]) -> Result<Loaded, ScenarioError> {
+        self.reread(assignments, simulated)
+    }
+
+    /// The same for one that was read for real clients, with this `time`.
+    pub fn assigned_for_real_clients(
+        self,
+        assignments: &[Assignment],
+        time: Option<Time>,
+    ) -> Result<Loaded, ScenarioError> {
+        self.reread(assignments, |found, sources| for_real_clients(found, sources, time))
+    }
+
+    fn reread(
+        self,
+        assignments: &[Assignment],
+        read: impl FnOnce(&Found, Sources) -> Result<Loaded, ScenarioError>,
+    ) -> Result<Loaded, ScenarioError> {
+        if assignments.is_empty() {
+            return Ok(self);
+        }
+        let found = Found {
+            name: self.scenario.name,
+            path: self.path,
+        };
+        read(&found, with_assignments(self.sources, &found.path, assignments))
+    }
+
+    /// Whether neither the file nor those that it includes set anything.
+    pub fn is_empty(&self) -> bool {
+        self.sources.texts().all(|text| {
+            let (document, _) = toml::de::DeTable::parse_recoverable(text);
+            document
+                .get_ref()
+                .keys()
+                .all(|key| key.get_ref() == sim_scenario::scenario::keys::INCLUDE)
+        })
+    }
+}
+
+/// All scenario files that `paths` name, folders with all that is below them, in the order of names within each path.
+/// A file that is named twice is found once.
+pub fn find(paths: &[PathBuf]) -> Result<Vec<Found>, ScenarioError> {
+    let Survey { found, errors } = survey(paths);
+    match errors.into_iter().next() {
+        Some(error) => Err(error),
+        None => Ok(found),
+    }
+}
+
+/// What [`find`] finds, and every error on the way.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The files.
+    pub found: Vec<Found>,
+    /// Why there are not more.
+    pub errors: Vec<ScenarioError>,
+}
+
+/// Looks through all of `paths`, whatever is wrong with some of them.
+pub fn survey(paths: &[PathBuf]) -> Survey {
+    let mut survey = Survey::default();
+    let mut seen = Seen::default();
+    for path in paths {
+        if let Some(filter) = shipped::filter(path) {
+            match shipped::matching(filter) {
+                Ok(scenarios) => survey.take(&mut seen, scenarios.into_iter().map(embedded)),
+                Err(error) => survey.errors.push(error),
+            }
+            continue;
+        }
+        let is_folder = match fs::metadata(path) {
+            Ok(kind) => kind.is_dir(),
+            Err(error) => {
+                survey.errors.push(unreadable(path, &error));
+                continue;
+            }
+        };
+        let files = if is_folder {
+            survey.folder(path)
+        } else {
+            vec![path.clone()]
+        };
+        let candidates = files.into_iter().map(|file| {
+            let canonical = canonical(&file);
+            Candidate {
+                name: name_of(&canonical, is_folder.then_some(path)),
+                canonical,
+                file,
+            }
+        });
+        survey.take(&mut seen, candidates);
+    }
+    survey
+}
+
+/// A file that may be a scenario's, and perhaps not for the first time.
+struct Candidate {
+    name: String,
+    canonical: PathBuf,
+    file: PathBuf,
+}
+
+/// What a survey has come across.
+#[derive(Default)]
+struct Seen {
+    files: BTreeSet<PathBuf>,
+    names: BTreeMap<String, PathBuf>,
+}
+
+/// A shipped scenario is its own file.
+fn embedded(name: &str) -> Candidate {
+    let file = shipped::path(name);
+    Candidate {
+        name: name.to_owned(),
+        canonical: file.clone(),
+        file,
+    }
+}
+
+impl Survey {
+    /// Adds the files that are new, unless their names are taken.
+    fn take(&mut self, seen: &mut Seen, candidates: impl Iterator<Item = Candidate>) {
+        for Candidate { name, canonical, file } in candidates {
+            if !seen.files.insert(canonical) {
+                continue;
+            }
+            if let Some(first) = seen.names.get(&name) {
+                self.errors.push(ScenarioError::SameName {
+                    name,
+                    first: show(first),
+                    second: show(&file),
+                });
+                continue;
+            }
+            seen.names.insert(name.clone(), file.clone());
+            self.found.push(Found { name, path: file });
+        }
+    }
+
+    /// The files below a folder.
+    fn folder(&mut self, path: &Path) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        match walk(path, &mut files) {
+            Err(error) => self.errors.push(error),
+            Ok(()) if files.is_empty() => self.errors.push(ScenarioError::NothingThere { path: show(path) }),
+            Ok(()) => {}
+        }
+        files
+    }
+}
+
+/// Reads one scenario file.
+pub fn load(found: &Found) -> Result<Loaded, ScenarioError> {
+    simulated(found, with_included(&found.path)?)
+}
+
+fn simulated(found: &Found, sources: Sources) -> Result<Loaded, ScenarioError> {
+    let parsed = parse_sources(&found.name, sources.clone(), &[])?;
+    loaded(found, sources, parsed)
+}
+
+/// Completes a scenario with the samples and schemas that it names.
+fn loaded(found: &Found, sources: Sources, parsed: Parsed) -> Result<Loaded, ScenarioError> {
+    let parsed = with_samples(&found.path, &sources, parsed)?;
+    let parsed = with_schemas(&found.path, &sources, parsed)?;
+    Ok(Loaded {
+        path: found.path.clone(),
+        sources,
+        scenario: parsed.scenario,
+        marks: parsed.marks,
+    })
+}
+
+/// Reads the one scenario that `path` names.
+pub fn load_one(path: &Path) -> Result<Loaded, ScenarioError> {
+    load(&find_one(path)?)
+}
+
+fn find_one(path: &Path) -> Result<Found, ScenarioError> {
+    let is_a_folder = || ScenarioError::IsAFolder { path: show(path) };
+    if path.is_dir() {
+        return Err(is_a_folder());
+    }
+    let [one] = find(&[path.to_owned()])?.try_into().map_err(|_| is_a_folder())?;
+    Ok(one)
+}
+
+/// Reads one file for `serve` or `exec`. Its faults may name topics and groups that real clients create. `time`
+/// overrides the file's.
+pub fn load_for_real_clients(path: &Path, time: Option<Time>) -> Result<Loaded, ScenarioError> {
+    let found = find_one(path)?;
+    for_real_clients(&found, with_included(&found.path)?, time)
+}
+
+/// The same for a built-in text.
+pub fn text_for_real_clients(name: &str, text: &str) -> Result<Loaded, ScenarioError> {
+    let (sources, name, path) = (Sources::one(name, text), name.to_owned(), PathBuf::from(name));
+    for_real_clients(&Found { name, path }, sources, None)
+}
+
+fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Result<Loaded, ScenarioError> {
+    let parsed = sim_scenario::scenario::parse::parse_with_time(&found.name, sources.clone(), time)?;
+    loaded(found, sources, parsed)
+}
+
+/// Collects the `.toml` files below a folder. Hidden ones are left out, and so are subfolders with a [`ON_REQUEST`] file.
+/// Links to folders are not followed: they may form cycles.
+fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), ScenarioError> {
+    let entries = fs::read_dir(folder).map_err(|error| unreadable(folder, &error))?;
+    let mut found: Vec<(PathBuf, FileType)> = Vec::new();
+    for entry in entries {
+        let entry = entry.map_err(|error| unreadable(folder, &error))?;
+        let kind = entry.file_type().map_err(|error| unreadable(&entry.path(), &error))?;
+        if !entry.file_name().to_string_lossy().starts_with('.') && entry.file_name() != super::known::FILE {
+            found.push((entry.path(), kind));
+        }
+    }
+    found.sort_by(|(a, _), (b, _)| a.cmp(b));
+    for (path, kind) in found {
+        if kind.is_dir() {
+            if !path.join(ON_REQUEST).exists() {
+                walk(&path, files)?;
+            }
+        } else if path.extension().is_some_and(|ending| ending == "toml") && !path.is_dir() {
+            files.push(path);
+        }
+    }
+    Ok(())
+}
+
+/// The path below the last folder called `scenarios`, else below the folder that was given, else the file's own name;
+/// without the ending.
+fn name_of(file: &Path, given: Option<&PathBuf>) -> String {
+    let parts: Vec<Component<'_>> = file.components().collect();
+    let root = parts.iter().rposition(|part| part.as_os_str() == "scenarios");
+    let below: PathBuf = match (root, given.and_then(|given| fs::canonicalize(given).ok())) {
+        (Some(root), _) if root + 1 < parts.len() => parts[root + 1..].iter().collect(),
+        (_, Some(given)) => file.strip_prefix(&given).unwrap_or(file).to_owned(),
+        (_, None) => file.file_name().map(PathBuf::from).unwrap_or_default(),
+    };
+    let named = below.with_extension("");
+    let parts: Vec<String> = named
+        .components()
+        .map(|part| part.as_os_str().to_string_lossy().into_owned())
+        .collect();
+    parts.join("/")
+}

@@ -1,0 +1,42 @@
+//! Which of an autoscaler's changes a fault has caused. Each change can stall the group.
+
+use core::ops::Range;
+
+use sim_events::history::SimTime;
+
+use crate::observers::metrics::steps::Steps;
+
+/// The number of members that an autoscaler has given a group.
+#[derive(Clone, Copy)]
+pub(super) struct Members<'a>(pub &'a Steps);
+
+impl Members<'_> {
+    /// When members were added in a period in which records were `late`, and when they were removed again.
+    pub fn changes_caused_by(self, late: Range<SimTime>) -> Vec<SimTime> {
+        let before = self.0.at(late.start);
+        let mut changes = self.0.cursor(late.start).skip_while(|(_, count)| *count <= before);
+        let Some((first, _)) = changes.next().filter(|(time, _)| *time <= late.end) else {
+            return Vec::new();
+        };
+        let mut times = vec![first];
+        for (time, count) in changes {
+            times.push(time);
+            if count <= before {
+                break;
+            }
+        }
+        times
+    }
+
+    /// Whether members were removed in a period, other than those that had been added since `fault`.
+    pub fn has_shrunk(self, period: Range<SimTime>, fault: SimTime) -> bool {
+        let mut previous = self.0.at(period.start);
+        for (time, count) in self.0.cursor(period.start).take_while(|(time, _)| *time < period.end) {
+            if count < previous && (time <= fault || count < self.0.at(fault)) {
+                return true;
+            }
+            previous = count;
+        }
+        false
+    }
+}

@@ -1,0 +1,53 @@
+//! Whether a group's backlog comes only from records without a key.
+//!
+//! A producer sends such records to one partition until it has filled a batch (KIP-794). One member then falls behind while
+//! others idle, for long enough to look like a trend, although the group has time to spare.
+
+use std::collections::BTreeMap;
+
+use sim_events::history::SimTime;
+
+use super::overload::Balance;
+use super::{Lag, Trial};
+
+/// Records that arrive in runs vary by the root of their number times the length of a run. This many times that is chance.
+const DEVIATIONS: f64 = 1.5;
+/// At how many times of a period its members are sampled.
+const SAMPLES: u64 = 200;
+
+impl Trial<'_> {
+    /// Whether the runs can account for what was left, and the members would have done all work had it been spread evenly.
+    pub(super) fn is_only_uneven(&self, lag: &Lag<'_>, from: SimTime, until: SimTime, balance: &Balance) -> bool {
+        let topics = lag.consumption.iter().flat_map(|consumption| &consumption.topics);
+        let runs = topics.filter_map(|topic| self.series.conditions.sticky_runs.get(topic));
+        let Some(&run) = runs.max() else { return false };
+        let (arrived, left) = (balance.arrived as f64, balance.left as f64);
+        if left > DEVIATIONS * balance.arrived.saturating_mul(run).isqrt() as f64 {
+            return false;
+        }
+        let busy_share = self.busy_share(lag.name, from, until);
+        busy_share.is_some_and(|share| (arrived - left) / share > arrived)
+    }
+
+    /// The share of their time in which the members that had partitions had lag in any of them.
+    ///
+    /// It is unknown for consumers without a group, whose lag ends with the poll and not with the work.
+    fn busy_share(&self, name: &str, from: SimTime, until: SimTime) -> Option<f64> {
+        let lags = self.exact.partition_lags.get(name)?;
+        let group = self.series.groups.iter().find(|group| group.group == name)?;
+        let step = ((until.0 - from.0) / SAMPLES).max(1);
+        let (mut busy, mut present) = (0, 0);
+        for time in (from.0..until.0).step_by(step as usize).map(SimTime) {
+            let mut is_busy: BTreeMap<&str, bool> = BTreeMap::new();
+            for band in &group.owners {
+                if (band.from..band.to).contains(&time.seconds()) {
+                    let mut owned = lags.iter().filter(|(partition, _)| *partition == band.partition);
+                    *is_busy.entry(&band.owner).or_default() |= owned.any(|(_, lag)| lag.at(time) > 0);
+                }
+            }
+            busy += is_busy.values().filter(|is_busy| **is_busy).count();
+            present += is_busy.len();
+        }
+        (busy > 0).then(|| busy as f64 / present as f64)
+    }
+}

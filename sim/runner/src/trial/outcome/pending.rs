@@ -1,0 +1,427 @@
+//! Harm that a trial has not shown, because it waits for a slow timer or depends on a reset to `latest`.
+//!
+//! Each reason names the timer or the setting, and the edit that settles it.
+
+use core::time::Duration;
+
+use broker_core::config::{AutoOffsetReset, GroupProtocol, ProducerConfig, TopicConfig, millis};
+use reports::account::{Account, Cause, Count};
+use reports::latency::Span;
+use reports::requirements::Kind;
+use reports::units::show_duration;
+use sim_events::checks::Check;
+use sim_events::history::SimTime;
+use sim_scenario::faults::alter_config::AlterConfig;
+use sim_scenario::faults::create_partitions::CreatePartitions;
+use sim_scenario::faults::delete_topic::DeleteTopic;
+use sim_scenario::faults::service_down::ServiceDown;
+use sim_scenario::faults::{FaultPlan, PlannedFault, Target};
+use sim_scenario::scenario::measures::{Quantity, Whose};
+use sim_scenario::scenario::{Keys, Measure, Scenario, Start, Topic, WorkerGroup, WorkerProgram};
+use sim_scenario::toml_file::libraries::spell;
+use sim_world::world::FiredFault;
+
+use super::limits::skipped_at_late_start;
+use super::{Limit, Limited};
+use crate::observers::metrics::{Longest, Waits};
+
+/// A fault that only the end of the load heals is taken to go on for at most this long.
+const HORIZON: Duration = Duration::from_mins(10);
+/// A periodic timer of at most this period delays no harm that a trial could miss.
+const PROMPT: Duration = Duration::from_secs(10);
+
+/// What a trial leaves open when its load ends.
+pub(in crate::trial) struct Pending<'a> {
+    pub scenario: &'a Scenario,
+    pub plan: &'a FaultPlan,
+    /// In the order of the plan.
+    pub results: &'a [FiredFault],
+    pub waits: &'a Waits,
+    pub account: &'a Account,
+}
+
+/// A fault that the end of the load has cut short.
+struct OpenFault<'a> {
+    planned: &'a PlannedFault,
+    name: &'a str,
+    lasted: Duration,
+    /// How much longer it would have lasted.
+    rest: Duration,
+}
+
+impl OpenFault<'_> {
+    /// The reason for a timeout of which `elapsed` had passed when the load ended, if the fault would have outlasted it.
+    fn outlasts(&self, setting: &str, timeout: Duration, elapsed: Duration) -> Option<String> {
+        let left = timeout.checked_sub(elapsed).filter(|left| *left <= self.rest)?;
+        Some(format!(
+            "the load ends during `{}`, before `{setting}` has passed; end the fault with `for`, or add {} to `duration`",
+            self.name,
+            show_duration(Duration::from_secs(left.as_secs()) + 2 * PROMPT)
+        ))
+    }
+}
+
+impl Pending<'_> {
+    /// Why a limit that the trial has kept is not checked, if it is not.
+    pub fn why_unchecked(&self, limit: &Limit) -> Option<String> {
+        if limit.kind == Kind::AtLeast {
+            return None;
+        }
+        let of_readers = |start: Start<'_>| {
+            self.late_start(limit, &start)
+                .or_else(|| self.reset(limit, &start))
+                .or_else(|| self.undiscovered_partitions(limit, &start))
+                .or_else(|| self.offset_expiry(limit, &start))
+        };
+        let of_topic = |topic| {
+            self.moving_keys(limit, topic)
+                .or_else(|| self.retention(limit, topic))
+                .or_else(|| self.send_timeouts(limit, topic))
+                .or_else(|| self.unclean_election(limit, topic))
+        };
+        let scenario = self.scenario;
+        let of_workers = |workers| self.worker_timeouts(limit, workers);
+        (scenario.starts().find_map(of_readers))
+            .or_else(|| scenario.topics.iter().find_map(of_topic))
+            .or_else(|| scenario.workers.iter().find_map(of_workers))
+    }
+
+    fn late_start(&self, limit: &Limit, start: &Start<'_>) -> Option<String> {
+        let depends = match self.measure(limit) {
+            Some(measure) => is_of_reading(measure, start.name, start.group),
+            None => is_on(
+                limit,
+                &[Count::Skipped, Count::Repeated, Count::Remaining, Count::DeadLettered],
+            ),
+        };
+        let prefix = if start.is_share { "share." } else { "" };
+        (depends && skipped_at_late_start(start, self.account) > 0).then(|| {
+            format!(
+                "{} starts late, and skips the earlier records by Kafka's default; state its `{prefix}auto.offset.reset`",
+                start.name
+            )
+        })
+    }
+
+    fn reset(&self, limit: &Limit, start: &Start<'_>) -> Option<String> {
+        if !start.resets_to_latest || limit.amount > 0 || !is_on(limit, &[Count::Skipped]) {
+            return None;
+        }
+        let reads = |topic: &String| start.topics.contains(&&**topic);
+        let has_one_copy = self.scenario.cluster.config.offsets_topic_replication_factor == 1;
+        let (_, fired) = self.fired().find(|(PlannedFault { fault, .. }, _)| {
+            let leaves_no_offset = fault.of_kind::<CreatePartitions>().is_some_and(|one| reads(&one.topic))
+                || has_one_copy && fault.entry().key.name == "wipe";
+            start.group.is_some() && leaves_no_offset
+                || fault.of_kind::<DeleteTopic>().is_some_and(|one| reads(&one.topic))
+        })?;
+        let mut earliest = start.config.clone();
+        earliest.auto_offset_reset = AutoOffsetReset::Earliest;
+        let edit = match spell(&earliest, "auto.offset.reset").filter(|_| !start.is_share) {
+            Some((name, value)) => format!("`\"{name}\" = {value}`"),
+            None => "`\"share.auto.offset.reset\" = \"earliest\"` in `[[groups]]`".to_owned(),
+        };
+        Some(format!(
+            "`{}` can leave {} without an offset, and it then skips to `latest`; set {edit}",
+            fired.name, start.name
+        ))
+    }
+
+    /// A classic group reads new partitions only after its leader has refreshed its metadata.
+    fn undiscovered_partitions(&self, limit: &Limit, start: &Start<'_>) -> Option<String> {
+        let config = start.config;
+        let age = millis(config.metadata_max_age_ms);
+        let is_classic = start.group.is_some() && !start.is_share && config.group_protocol == GroupProtocol::Classic;
+        let depends = self.bounds_delay(limit, start.name, start.group, age)
+            || start.resets_to_latest && is_on(limit, &[Count::Skipped]);
+        if !is_classic || !depends || age <= PROMPT {
+            return None;
+        }
+        start.topics.iter().find_map(|topic| {
+            let ages = self.writers(topic).map(|config| millis(config.metadata_max_age_ms));
+            let age = ages.max()?.max(age);
+            self.refresh(topic, start.name, age)
+        })
+    }
+
+    fn moving_keys(&self, limit: &Limit, topic: &Topic) -> Option<String> {
+        let mut producers = self.scenario.producers.iter();
+        let has_keys = producers.any(|producers| producers.keys.distribution != Keys::None);
+        if !has_keys || limit.on != Limited::Check(Check::KeyMoved) && !is_on(limit, &[Count::OutOfOrder]) {
+            return None;
+        }
+        let ages = self
+            .writers(&topic.name)
+            .map(|config| millis(config.metadata_max_age_ms));
+        self.refresh(&topic.name, "its producers", ages.max()?)
+    }
+
+    /// The reason if a topic gets new partitions less than `age` before the load ends.
+    fn refresh(&self, topic: &str, clients: &str, age: Duration) -> Option<String> {
+        let is_grown = |planned: &PlannedFault| {
+            let more = planned.fault.of_kind::<CreatePartitions>();
+            more.is_some_and(|more| more.topic == topic)
+        };
+        let (_, fired) = self.fired().filter(|(planned, _)| is_grown(planned)).last()?;
+        let refreshed = fired.from.since(SimTime(0)) + age;
+        (refreshed > self.scenario.duration).then(|| {
+            format!(
+                "`metadata.max.age.ms` can hide the new partitions of {topic} from {clients} until the load has ended; \
+                 raise `duration` to {}",
+                show_duration(Duration::from_secs(refreshed.as_secs()) + 2 * PROMPT)
+            )
+        })
+    }
+
+    fn retention(&self, limit: &Limit, topic: &Topic) -> Option<String> {
+        let scenario = self.scenario;
+        if !is_on(limit, &[Count::Skipped]) {
+            return None;
+        }
+        let writers = scenario.producers.iter().filter(|one| one.topics.contains(&topic.name));
+        let rates = writers.map(|one| one.highest_rate() * f64::from(one.record_size) / one.topics.len() as f64);
+        let rate = rates.sum::<f64>() / f64::from(topic.partitions);
+        let time_for = |bytes: u64| Duration::try_from_secs_f64(bytes as f64 / rate).unwrap_or(Duration::MAX);
+        let config = self.final_config(topic);
+        let by_size = config.retention_bytes.get().map(time_for);
+        let kept = config.retention_ms.get().map(millis).into_iter().chain(by_size).min()?;
+        // Retention deletes only closed segments while records arrive.
+        let rolls_after = millis(config.segment_ms).min(time_for(config.segment_bytes));
+        if !config.cleanup_policy.deletes() {
+            return None;
+        }
+        if rolls_after > scenario.duration {
+            if self.longest_unread(&topic.name) > kept {
+                return Some(format!(
+                    "records of {} stayed unread for longer than `retention.ms`, and only `segment.ms` spared them; set that \
+                     to 5000",
+                    topic.name
+                ));
+            }
+            if rolls_after > scenario.duration + HORIZON {
+                return None;
+            }
+        }
+        let interval = scenario.cluster.config.log_retention_check_interval_ms;
+        self.expiry(
+            &topic.name,
+            ("retention.ms", kept),
+            ("log.retention.check.interval.ms", interval),
+        )
+    }
+
+    fn offset_expiry(&self, limit: &Limit, start: &Start<'_>) -> Option<String> {
+        if start.group.is_none() || start.is_share || !is_on(limit, &[Count::Skipped, Count::Repeated]) {
+            return None;
+        }
+        let config = &self.scenario.cluster.config;
+        let kept = Duration::from_secs(config.offsets_retention_minutes.saturating_mul(60));
+        let check = (
+            "offsets.retention.check.interval.ms",
+            config.offsets_retention_check_interval_ms,
+        );
+        let mut topics = start.topics.iter();
+        topics.find_map(|topic| self.expiry(topic, ("offsets.retention.minutes", kept), check))
+    }
+
+    /// The reason if records of a topic stay unread for longer than something is `kept`, and a periodic check spares it.
+    fn expiry(&self, topic: &str, (setting, kept): (&str, Duration), check: (&str, u64)) -> Option<String> {
+        let (sending, reading) = (self.longest(Span::Publish, topic), self.longest(Span::EndToEnd, topic));
+        let (check, interval) = check;
+        if self.longest_unread(topic) > kept && millis(interval) > PROMPT {
+            return Some(format!(
+                "records of {topic} stayed unread for longer than `{setting}`, and only `{check}` spared them; set that \
+                 to 1000 in `[cluster.config]`"
+            ));
+        }
+        let unread = reading.at_end.saturating_sub(sending.at_end);
+        let mut open = self.open_faults().filter(|_| unread >= Longest::LEAST);
+        open.find_map(|fault| fault.outlasts(setting, kept, unread))
+    }
+
+    /// Sends that still wait when the load ends would have failed, and their transactions with them.
+    fn send_timeouts(&self, limit: &Limit, topic: &Topic) -> Option<String> {
+        let is_of_failures = |measure: &Measure| matches!(measure.quantity, Quantity::Failed | Quantity::Unknown);
+        let depends = is_on(limit, &[Count::Failed, Count::Aborted]) || self.measure(limit).is_some_and(is_of_failures);
+        let waited = self.longest(Span::Publish, &topic.name).at_end;
+        let mut writers = self.writers(&topic.name).filter(|_| depends);
+        writers.find_map(|config| {
+            let transaction = config.transactional_id.as_ref().map(|_| config.transaction_timeout_ms);
+            let (setting, timeout) = match transaction {
+                Some(timeout) => ("transaction.timeout.ms", timeout),
+                None if is_on(limit, &[Count::Aborted]) => return None,
+                None => ("delivery.timeout.ms", config.delivery_timeout_ms),
+            };
+            self.open_faults().find_map(|fault| {
+                let elapsed = if waited >= millis(config.linger_ms) + Longest::LEAST {
+                    waited
+                } else {
+                    (transaction.is_some() && self.waits_for_coordinator(topic)).then_some(fault.lasted)?
+                };
+                fault.outlasts(setting, millis(timeout), elapsed)
+            })
+        })
+    }
+
+    /// A producer that is stuck in a commit has no send that waits, although its transaction is open.
+    fn waits_for_coordinator(&self, topic: &Topic) -> bool {
+        self.account.topics.get(&topic.name).is_some_and(|counts| {
+            let mut causes = counts.causes.of(Count::NotSent);
+            causes.any(|(cause, _)| cause == Cause::TransactionWait)
+        })
+    }
+
+    /// The controller notices only periodically that a partition without a leader has come to allow unclean elections.
+    fn unclean_election(&self, limit: &Limit, topic: &Topic) -> Option<String> {
+        let interval = millis(self.scenario.cluster.config.unclean_leader_election_interval_ms);
+        let is_enabled = |config: &TopicConfig| config.unclean_leader_election_enable;
+        let depends =
+            is_on(limit, &[Count::Lost]) && !is_enabled(&topic.config) && is_enabled(&self.final_config(topic));
+        (depends && interval > PROMPT && self.longest(Span::Publish, &topic.name).ever > PROMPT).then(|| {
+            format!(
+                "{} allows unclean elections, which wait for `unclean.leader.election.interval.ms`; set that to 1000 in \
+                 `[cluster.config]`",
+                topic.name
+            )
+        })
+    }
+
+    /// An open fault would have got a worker evicted, or used up its attempts.
+    fn worker_timeouts(&self, limit: &Limit, workers: &WorkerGroup) -> Option<String> {
+        let (brokers, config) = (&self.scenario.cluster.config, &workers.consumer);
+        let session = match config.group_protocol {
+            _ if workers.is_share() => ("group.share.session.timeout.ms", brokers.group_share_session_timeout_ms),
+            GroupProtocol::Classic => ("session.timeout.ms", config.session_timeout_ms),
+            GroupProtocol::Consumer => (
+                "group.consumer.session.timeout.ms",
+                brokers.group_consumer_session_timeout_ms,
+            ),
+        };
+        let is_worker = |target: &Target| match target {
+            Target::Client(name) => name.split('/').next() == Some(&workers.name),
+            _ => false,
+        };
+        self.open_faults().find_map(|open| {
+            let fault = &open.planned.fault;
+            if let Some(ServiceDown(service)) = fault.of_kind()
+                && let WorkerProgram::RetryTopic { attempts, backoff, .. }
+                | WorkerProgram::BlockingRetry { attempts, backoff, .. } = &workers.program
+                && workers.service.as_ref() == Some(service)
+                && is_on(limit, &[Count::DeadLettered, Count::Skipped])
+            {
+                return open.outlasts("backoff", *backoff * attempts.checked_sub(1)?, open.lasted);
+            }
+            let targets = fault.targets();
+            targets
+                .iter()
+                .flat_map(|(_, target)| target.each())
+                .find(|one| is_worker(one))?;
+            // A killed worker repeats the same records, whether it restarts or another takes over.
+            let ((setting, timeout), can_repeat) = match fault.entry().key.name {
+                "kill" | "power_loss" => (session, false),
+                "pause" | "partition" | "one_way" => (session, true),
+                "stuck_poll" => (("max.poll.interval.ms", config.max_poll_interval_ms), true),
+                _ => return None,
+            };
+            let timeout = millis(timeout);
+            let depends = can_repeat && is_on(limit, &[Count::Repeated, Count::OutOfOrder, Count::Aborted])
+                || self.bounds_delay(limit, &workers.name, Some(&workers.group), timeout);
+            open.outlasts(setting, timeout, open.lasted).filter(|_| depends)
+        })
+    }
+
+    /// Whether it is a bound that these readers could miss by standing still for `stall`.
+    fn bounds_delay(&self, limit: &Limit, name: &str, group: Option<&str>, stall: Duration) -> bool {
+        self.measure(limit).is_some_and(|measure| {
+            let is_within_reach = match measure.quantity {
+                Quantity::OnTime => measure.sustained.is_none_or(|within| within < stall),
+                Quantity::Lag | Quantity::OffsetLag => measure.below.is_some(),
+                quantity if quantity.is_duration() => {
+                    measure.below.is_some_and(|millis| millis < stall.as_secs_f64() * 1e3)
+                }
+                _ => false,
+            };
+            let has_ended = measure.until.is_some_and(|until| until < self.scenario.duration);
+            is_within_reach && !has_ended && is_of_reading(measure, name, group)
+        })
+    }
+
+    fn measure(&self, limit: &Limit) -> Option<&Measure> {
+        match limit.on {
+            Limited::Measure(index) => self.scenario.measures.get(index),
+            _ => None,
+        }
+    }
+
+    /// The longest time for which a record of a topic was in the log and unread.
+    fn longest_unread(&self, topic: &str) -> Duration {
+        let (sending, reading) = (self.longest(Span::Publish, topic), self.longest(Span::EndToEnd, topic));
+        reading.ever.saturating_sub(sending.ever)
+    }
+
+    fn longest(&self, span: Span, topic: &str) -> Longest {
+        self.waits.get(&(span, topic.to_owned())).copied().unwrap_or_default()
+    }
+
+    /// The settings of the producers and workers that send to a topic.
+    fn writers(&self, topic: &str) -> impl Iterator<Item = &ProducerConfig> {
+        let (producers, workers) = (self.scenario.producers.iter(), self.scenario.workers.iter());
+        let producers = producers.filter(move |producers| producers.topics.iter().any(|own| own == topic));
+        let workers = workers.filter(move |workers| workers.outputs().any(|own| own == topic));
+        let producers = producers.map(|producers| &producers.config);
+        producers.chain(workers.map(|workers| &workers.producer))
+    }
+
+    /// The settings of a topic after the faults that have changed them.
+    pub fn final_config(&self, topic: &Topic) -> TopicConfig {
+        let mut config = topic.config.clone();
+        let changes = self
+            .fired()
+            .filter_map(|(planned, _)| planned.fault.of_kind::<AlterConfig>());
+        for change in changes.filter(|change| change.topic == topic.name) {
+            change.apply_to(&mut config);
+        }
+        config
+    }
+
+    fn fired(&self) -> impl Iterator<Item = (&PlannedFault, &FiredFault)> {
+        self.plan.iter().zip(self.results).filter(|(_, result)| result.fired)
+    }
+
+    fn open_faults(&self) -> impl Iterator<Item = OpenFault<'_>> {
+        let duration = self.scenario.duration;
+        self.fired().filter_map(move |(planned, fired)| {
+            let rest = planned.until.map_or(HORIZON, |until| until.saturating_sub(duration));
+            let is_open = !planned.fault.is_over_at_once() && !rest.is_zero() && fired.to >= SimTime::after(duration);
+            is_open.then(|| OpenFault {
+                planned,
+                name: &fired.name,
+                lasted: fired.to.since(fired.from),
+                rest: rest.min(HORIZON),
+            })
+        })
+    }
+}
+
+/// Whether a limit is on one of these counts, or on a check that explains one.
+fn is_on(limit: &Limit, counts: &[Count]) -> bool {
+    match limit.on {
+        Limited::Count(count) => counts.contains(&count),
+        Limited::Check(check) => counts.iter().any(|count| count.checks().contains(&check.id())),
+        Limited::Measure(_) => false,
+    }
+}
+
+/// Whether a measure is about how these consumers or workers read.
+fn is_of_reading(measure: &Measure, name: &str, group: Option<&str>) -> bool {
+    let is_of_readers = matches!(measure.quantity.whose(), Whose::Readers | Whose::Group)
+        || matches!(
+            measure.quantity,
+            Quantity::EndToEndLatency | Quantity::ProcessedLatency | Quantity::Pause
+        );
+    is_of_readers
+        && measure
+            .of
+            .as_deref()
+            .is_none_or(|subject| subject == name || Some(subject) == group)
+}

@@ -1,0 +1,78 @@
+//! What a trial did not put to the test.
+
+use core::fmt;
+
+use reports::details::NO_CONTRACT;
+use sim_world::world::{Absence, ColdStart};
+
+use super::OVER_BUDGET;
+use super::unenforced::Unenforced;
+
+/// A reason why a good verdict says less than it seems to.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Warning {
+    /// A planned fault took no effect.
+    IdleFault(IdleFault),
+    /// No client could have been wronged.
+    NoContract,
+    /// These consumers received nothing.
+    NotConsumed(String),
+    /// More replicas lost records at one time than `min.insync.replicas` covers: when and where.
+    OverBudget(String),
+    /// The checks could not see this.
+    NotChecked(String),
+    /// The scenario forbids or bounds a check that cannot find anything.
+    Unenforced(Unenforced),
+    /// A real client asked for something that the cluster does not have.
+    Absent(Absence),
+    /// The load began before its consumers were ready, despite `warm_start`.
+    ColdStart(ColdStart),
+    /// An operator's command failed, wholly or in part: which, and why.
+    FailedCommand(String),
+    /// A pipeline's inputs left its main path, or rows left its sink.
+    Pipeline(String),
+}
+
+/// A fault that never began, or that began and touched nothing.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct IdleFault {
+    /// With the nodes and the time that it had in this trial.
+    pub name: String,
+    /// As it was planned. For a fixed fault, this is the same with every seed.
+    pub planned: String,
+    /// False if a limit ended the trial before its time.
+    pub is_reached: bool,
+}
+
+impl Warning {
+    pub(crate) fn idle_fault(&self) -> Option<&IdleFault> {
+        match self {
+            Warning::IdleFault(fault) => Some(fault),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Warning::IdleFault(fault) if fault.is_reached => write!(f, "{fault} took no effect"),
+            Warning::IdleFault(fault) => fault.fmt(f),
+            Warning::NoContract => f.write_str(NO_CONTRACT),
+            Warning::NotConsumed(name) => write!(f, "nothing was consumed by {name}, although records were sent"),
+            Warning::OverBudget(how) => write!(f, "{OVER_BUDGET} {how}"),
+            Warning::NotChecked(what) => write!(f, "not checked: {what}"),
+            Warning::Unenforced(unenforced) => unenforced.fmt(f),
+            Warning::Absent(absence) => absence.fmt(f),
+            Warning::ColdStart(start) => start.fmt(f),
+            Warning::FailedCommand(sentence) | Warning::Pipeline(sentence) => f.write_str(sentence),
+        }
+    }
+}
+
+impl fmt::Display for IdleFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let suffix = if self.is_reached { "" } else { " (not reached)" };
+        write!(f, "{}{suffix}", self.name)
+    }
+}

@@ -1,0 +1,89 @@
+//! The keys of scenario files as a whole, for `explain` and the JSON Schema. Each is declared with the field that it fills.
+
+mod values;
+
+pub use super::TOP;
+use crate::toml_file::keys::Section;
+pub use values::{NamedValue, VALUES};
+
+/// Every section, each before those that are in it.
+pub fn sections() -> Vec<&'static Section> {
+    fn add(section: &'static Section, found: &mut Vec<&'static Section>) {
+        // `scaleUp` and `scaleDown` share their policies.
+        if found.iter().any(|known| known.name == section.name) {
+            return;
+        }
+        found.push(section);
+        for inner in section.keys.iter().filter_map(|key| key.takes.section()) {
+            add(inner, found);
+        }
+    }
+    let mut found = Vec::new();
+    add(&TOP, &mut found);
+    found
+}
+
+/// The key of the file that a scenario differs from.
+pub const INCLUDE: &str = "include";
+
+/// Other names of top-level keys, each with the key that it stands for.
+pub const ALIASES: &[(&str, &str)] = &[("simulated_services", "services")];
+
+/// The keys that speak of a whole run, and that no seed can draw.
+pub const OF_ALL_SEEDS: [&str; 9] = [
+    "teaches",
+    "compare",
+    "seeds",
+    "expect",
+    "quirks",
+    "self_test",
+    "evidence",
+    "wall_clock",
+    "schemas",
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::toml_file::keys::{Default, Rule};
+
+    #[test]
+    fn rules_name_keys_of_their_section() {
+        for section in sections() {
+            for rule in section.rules {
+                let names: Vec<&str> = match rule {
+                    Rule::ExactlyOne(keys) | Rule::AtLeastOne(keys) => keys.to_vec(),
+                    Rule::Excludes(key, others) => [&[*key], *others].concat(),
+                    Rule::Belongs { key, to, .. } => vec![*key, *to],
+                    Rule::Refused(keys) => {
+                        assert!(keys.iter().all(|(key, ..)| section.key(key).is_none()), "{keys:?}");
+                        continue;
+                    }
+                    Rule::Planned(keys) => {
+                        let known: Vec<&str> = keys.iter().filter(|key| section.key(key).is_some()).copied().collect();
+                        assert!(known.is_empty(), "{known:?} are there");
+                        continue;
+                    }
+                };
+                for name in names {
+                    let key = section
+                        .key(name)
+                        .unwrap_or_else(|| panic!("{name} in `{}`", section.name));
+                    let may_be_required = matches!(rule, Rule::Belongs { to, .. } if *to == name);
+                    assert!(
+                        key.default != Default::Required || may_be_required,
+                        "{name} is not always given"
+                    );
+                }
+                if let Rule::Belongs {
+                    to, words, required_by, ..
+                } = rule
+                {
+                    let known = section.key(to).and_then(|key| key.takes.words()).expect("words");
+                    assert!(words.iter().all(|word| known.contains(word)), "{rule:?}");
+                    assert!(required_by.iter().all(|word| words.contains(word)), "{rule:?}");
+                }
+            }
+        }
+    }
+}

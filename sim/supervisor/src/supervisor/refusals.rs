@@ -1,0 +1,165 @@
+//! Tells the user what programs were refused: in warnings, and beside a failure that a refusal may have caused.
+
+use super::call::{Call, Caller, Step};
+use super::{ProgramId, Supervisor};
+use crate::clock::{MILLISECOND, Nanos, SECOND};
+use crate::scheduler::ThreadId;
+
+/// Further warnings are dropped.
+const MAX_WARNINGS: usize = 20;
+/// A program that runs on for this long has coped with a refusal.
+const COPED_WITH_CALL: Nanos = 5 * SECOND;
+const COPED_WITH_PROBE: Nanos = 50 * MILLISECOND;
+/// The calls with which a thread reports an error and gives up.
+const GIVING_UP: [i64; 5] = [
+    libc::SYS_write,
+    libc::SYS_writev,
+    libc::SYS_futex,
+    libc::SYS_tgkill,
+    libc::SYS_exit,
+];
+
+/// How glibc, musl, Go and Node.js word ENETUNREACH.
+pub(super) const UNREACHABLE: &[&str] = &[
+    "Network is unreachable",
+    "network is unreachable",
+    "Network unreachable",
+    "ENETUNREACH",
+];
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Warning {
+    text: String,
+    /// The program would get what it asks for in real time.
+    suggests_real_time: bool,
+}
+
+/// What a program was last refused.
+#[derive(Default)]
+pub(super) struct LastRefused {
+    call: Option<Refused>,
+    /// Something that most programs do without. It is forgotten once its thread waits or does other work.
+    probe: Option<Refused>,
+    /// The same, with what an error message about it has. Printing a traceback is other work, so this one stays.
+    quotable: Option<(Refused, Vec<String>)>,
+}
+
+#[derive(Clone)]
+struct Refused {
+    /// Completes "Trial had refused it".
+    what: String,
+    caller: Caller,
+    expires: Nanos,
+}
+
+impl Refused {
+    fn clause(&self) -> String {
+        format!("Trial had refused it {}", self.what)
+    }
+}
+
+impl LastRefused {
+    /// A thread has made a call that takes time.
+    pub fn note_call(&mut self, call: &Call, step: Step) {
+        if !call.is_refused && (step == Step::Wait || !GIVING_UP.contains(&call.number)) {
+            self.probe.take_if(|probe| probe.caller.thread == call.caller.thread);
+        }
+    }
+
+    /// A process has exited with 0, so it has coped.
+    pub fn note_success(&mut self, process: ThreadId) {
+        for refused in [&mut self.call, &mut self.probe] {
+            refused.take_if(|refused| refused.caller.process == process);
+        }
+    }
+
+    /// A script goes on with its next command.
+    pub fn note_execution(&mut self) {
+        self.probe = None;
+    }
+}
+
+impl Supervisor {
+    /// For a program that has just failed: a clause that names what it was refused shortly before.
+    pub fn last_refusal(&self, program: ProgramId) -> Option<String> {
+        self.refusal_before(program, self.now)
+    }
+
+    pub(super) fn refusal_before(&self, program: ProgramId, failure: Nanos) -> Option<String> {
+        let LastRefused { call, probe, .. } = &self.programs[program.0].last_refused;
+        let refused = probe.iter().chain(call).find(|refused| failure < refused.expires)?;
+        Some(refused.clause())
+    }
+
+    pub(super) fn note_refused_call(&mut self, call: &Call, what: String) {
+        let refused = Refused {
+            what,
+            caller: call.caller,
+            expires: self.now + COPED_WITH_CALL,
+        };
+        self.programs[call.caller.program.0].last_refused = LastRefused {
+            call: Some(refused),
+            ..LastRefused::default()
+        };
+    }
+
+    /// The same for a refusal that seemed harmless, with the phrases by which the program's output may show otherwise.
+    pub fn last_probe(&self, program: ProgramId) -> Option<(String, Vec<String>)> {
+        let (refused, phrases) = self.programs[program.0].last_refused.quotable.as_ref()?;
+        (self.now < refused.expires).then(|| (refused.clause(), phrases.clone()))
+    }
+
+    /// An error message about it has one of the `phrases`.
+    pub(super) fn note_refused_probe(&mut self, call: &mut Call, what: String, phrases: &[&str]) {
+        call.is_refused = true;
+        let refused = Refused {
+            what,
+            caller: call.caller,
+            expires: self.now + COPED_WITH_PROBE,
+        };
+        let quoted = Refused {
+            expires: self.now + COPED_WITH_CALL,
+            ..refused.clone()
+        };
+        let last = &mut self.programs[call.caller.program.0].last_refused;
+        last.probe = Some(refused);
+        last.quotable = Some((quoted, phrases.iter().map(|phrase| (*phrase).to_owned()).collect()));
+    }
+
+    pub(super) fn warn(&mut self, text: String) {
+        self.add_warning(Warning {
+            text,
+            suggests_real_time: false,
+        });
+    }
+
+    /// `text` ends with a way out, to which real time is an alternative.
+    pub(super) fn warn_of_limit(&mut self, text: String) {
+        self.add_warning(Warning {
+            text,
+            suggests_real_time: true,
+        });
+    }
+
+    pub(super) fn add_warning(&mut self, warning: Warning) {
+        if self.warnings.len() < MAX_WARNINGS && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    pub(super) fn take_warnings(&mut self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for Warning {
+            mut text,
+            suggests_real_time,
+        } in self.warnings.drain(..)
+        {
+            // Images run only in virtual time.
+            if suggests_real_time && self.containers.is_empty() {
+                text += ", or run the trial in real time";
+            }
+            sentences.push(text);
+        }
+        sentences
+    }
+}
