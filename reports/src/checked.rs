@@ -79,13 +79,8 @@ impl Checked {
         &self.comparisons
     }
 
-    /// Adds to the counts of a subject.
-    pub fn add(&mut self, subject: Subject, counts: Counts) {
-        self.add_with_route(subject, counts, None);
-    }
-
-    /// The same for a subject that may have a route.
-    pub fn add_with_route(&mut self, subject: Subject, counts: Counts, route: Option<Route>) {
+    /// Adds to the counts of a subject. The first route that is given for it is kept.
+    pub fn add(&mut self, subject: Subject, counts: Counts, route: Option<Route>) {
         match self.comparisons.binary_search_by(|known| known.subject.cmp(&subject)) {
             Ok(index) => {
                 let known = &mut self.comparisons[index];
@@ -106,7 +101,7 @@ impl Checked {
     /// Adds other trials of the same scenario.
     pub fn merge(&mut self, other: Checked) {
         for Comparison { subject, counts, route } in other.comparisons {
-            self.add_with_route(subject, counts, route);
+            self.add(subject, counts, route);
         }
     }
 }

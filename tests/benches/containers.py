@@ -45,7 +45,7 @@ def host_scenarios() -> dict[str, str]:
 
 def cpu_seconds(scenario: Path, seed: int) -> float:
     with tempfile.TemporaryDirectory() as out:
-        command = [TRIAL, "exec", str(scenario), "--seed", str(seed), "--no-plots", "--out", out]
+        command = [TRIAL, "run", "--exec", str(scenario), "--seed", str(seed), "--no-plots", "--out", out]
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
         done = subprocess.run(command, capture_output=True, text=True)
         after = resource.getrusage(resource.RUSAGE_CHILDREN)

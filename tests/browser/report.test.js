@@ -546,7 +546,7 @@ describe("a finding about real programs", { skip: process.platform !== "linux" |
         { name = "shop", command = ${command("shop", HOSTILE)}, depends_on = ["api"] },
       ]`,
     );
-    file = makeReport("programs/out", 1, "exec", scenario);
+    file = makeReport("programs/out", 1, "run", scenario, "--exec");
   });
 
   test("opens as a sequence diagram, above the cluster's timeline", () =>

@@ -164,7 +164,7 @@ def test_services_keep_their_users_volumes_and_health_checks(user: User) -> None
     (user.project / "compose.yml").write_text(CONTAINER_SETTINGS)
     (user.project / "word.txt").write_text("hello")
     user.trial("init", "--exec", "--from", "compose.yml")
-    user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
+    user.trial("run", "--exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     [log] = user.project.glob("run/**/reader-1.log")
     assert "1234 99 hello" in log.read_text()
 
@@ -179,7 +179,7 @@ def test_steps_run_from_the_images_of_their_services(user: User) -> None:
         "--seed-command=psql -c 'TABLE products'",
     ]
     user.trial("init", "--exec", "--from", "compose.yml", *steps)
-    user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
+    user.trial("run", "--exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     [log] = user.project.glob("run/**/seed2-1.log")
     assert log.read_text().count("green tea") == 1
 
@@ -189,7 +189,7 @@ def test_a_deployment_of_images_gets_no_advice_to_use_real_time(user: User) -> N
     service = '{ image: busybox, command: [sh, -c, "nc localhost 81; nc search 9200; exec sleep 1000"] }'
     (user.project / "compose.yml").write_text(f"services: {{ app: {service} }}")
     output = user.trial("init", "--exec", "--from", "compose.yml")
-    output += user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
+    output += user.trial("run", "--exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
     assert "add that server to the Compose file" in output and "looked up the host name `search`" in output
     assert "real time" not in output.replace("-", " ")
 
@@ -203,7 +203,7 @@ def test_a_failed_init_leaves_its_draft_and_its_first_starts_to_the_next(user: U
     time.sleep(max(0, draft["wall_clock"] / 1000 + 1 - time.time()))
     assert "running the first start" not in user.trial("init", *flags)
     assert tomllib.loads((user.project / "scenario.toml").read_text())["wall_clock"] > draft["wall_clock"]
-    assert "running the first start" not in user.trial("exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
+    assert "running the first start" not in user.trial("run", "--exec", "scenario.toml", "--out=run", WITHOUT_KAFKA)
 
     [date] = user.home.glob(".cache/trial/init/*")
     date.write_text(str(draft["wall_clock"] - 4 * 3_600_000))

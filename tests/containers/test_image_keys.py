@@ -50,7 +50,7 @@ def trial(*arguments: str) -> str:
 def run(scenario: str, *flags: str) -> str:
     Path("test.toml").write_text(f'time = "virtual"\nduration = "3s"\n{scenario}')
     shutil.rmtree("out", ignore_errors=True)
-    return trial("exec", "test.toml", "--seed", "0", "--no-plots", "--out", "out", *flags)
+    return trial("run", "--exec", "test.toml", "--seed", "0", "--no-plots", "--out", "out", *flags)
 
 
 def log(name: str) -> str:
@@ -279,7 +279,7 @@ def test_a_hunt_finds_an_unsynced_write_to_a_volume() -> None:
     assert "`volumes/app-1/data/app-1.draft`" in output and "never synced" in output
     (finding,) = Path("out/findings").glob("*.toml")
     Path("synced.toml").write_text(finding.read_text().replace("--bug=no-fsync", "--"))
-    output = trial("exec", "synced.toml", "--no-plots", "--out=synced")
+    output = trial("run", "--exec", "synced.toml", "--no-plots", "--out=synced")
     assert "1 of 1 faults took effect" in output and output.endswith("exit 0")
     assert "did not reach" not in output
 

@@ -91,7 +91,7 @@ def test_an_environment_is_compiled_once_before_its_first_trial(tmp_path: Path) 
         (packages / name / "__init__.py").write_text(source)
     (tmp_path / "job.toml").write_text("cluster.brokers = 1")
     script = "import os, vendor.shop as shop; print('cached', os.path.exists(shop.__cached__))"
-    command = [TRIAL, "exec", "job.toml", "--virtual-time", "--no-plots", "--", "env/bin/python", "-c", script]
+    command = [TRIAL, "run", "job.toml", "--exec", "--no-plots", "--", "env/bin/python", "-c", script]
     for opt_out, is_cached, is_compiled in [("1", False, False), ("", True, True), ("", True, False)]:
         variables = {**os.environ, "PYTHONDONTWRITEBYTECODE": opt_out}
         if not opt_out:

@@ -52,8 +52,8 @@ def test_the_counts_equal_those_of_the_java_clients(anomaly: str, tmp_path: Path
     subprocess.run([*javac, str(HERE / "counts/Audit.java")], check=True)
     (tmp_path / "audit.toml").write_text(f"{CLUSTER}faults = [{fault}]\n")
     java = ["java", "-Xmx64m", "-XX:+UseSerialGC", "-cp", path, "Audit", *settings]
-    flags = ["--virtual-time", "--seed=0", "--json", "--no-plots", "--out=out"]
-    line = [TRIAL, "exec", "audit.toml", *flags, "--", *java]
+    flags = ["--seed=0", "--json", "--no-plots", "--out=out"]
+    line = [TRIAL, "run", "--exec", "audit.toml", *flags, "--", *java]
     done = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
 

@@ -58,7 +58,7 @@ def execute(folder: Path, keys: str, script: str, *flags: str, code: int = 0) ->
     # These scripts send no records, so their faults meet no load.
     options = ["--json", "--no-plots", "--no-strict", "--seed", "1", *flags]
     done = subprocess.run(
-        [TRIAL, "exec", "scenario.toml", *options, "--", "sh", "-ec", script],
+        [TRIAL, "run", "--exec", "scenario.toml", *options, "--", "sh", "-ec", script],
         cwd=folder,
         env={**os.environ, "XDG_CACHE_HOME": str(folder / "cache")},
         capture_output=True,

@@ -17,7 +17,7 @@ STATIC = {**CLASSIC, "group.instance.id": "job-1"}
 
 def run(folder: Path, scenario: str, *, is_slow: bool) -> str:
     (folder / "slow.toml").write_text(scenario)
-    command = [TRIAL, "exec", "slow.toml", "--virtual-time", "--no-plots"]
+    command = [TRIAL, "run", "slow.toml", "--exec", "--no-plots"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True)
     assert (done.returncode, "slow-poll" in done.stdout) == (int(is_slow), is_slow), done.stdout + done.stderr
     return done.stdout

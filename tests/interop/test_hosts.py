@@ -28,7 +28,7 @@ class Run:
     def __init__(self, folder, text, *flags, duration="14s", code=0):
         scenario = folder / "hosts.toml"
         scenario.write_text(f'duration = "{duration}"\ntime = "virtual"\n{text}')
-        command = [TRIAL, "exec", scenario, "--json", "--no-plots", "--out", folder / "out", *flags]
+        command = [TRIAL, "run", "--exec", scenario, "--json", "--no-plots", "--out", folder / "out", *flags]
         # These programs send no records, so their faults meet no load.
         strictness = [] if code else ["--no-strict"]
         done = subprocess.run([*command, *strictness], capture_output=True, text=True)
@@ -145,7 +145,7 @@ def test_a_dependency_starts_first_and_stops_last(tmp_path):
     assert Run(tmp_path, dependent + slow).log("app-1").split() == ["api-1"] * 2
 
 
-@pytest.mark.parametrize("time", ["--virtual-time", "--real-time"])
+@pytest.mark.parametrize("time", [["--real-time"], []], ids=["real", "virtual"])
 def test_a_job_ends_before_its_dependents_start(time, tmp_path):
     text = """
         [[programs]]
@@ -158,7 +158,7 @@ def test_a_job_ends_before_its_dependents_start(time, tmp_path):
         command = 'sleep 1; echo migrated > "$TRIAL_STATE/a b"'
         ready = { exit = 0 }
     """
-    assert Run(tmp_path, text, time, duration="3s").log("app-1") == "migrated"
+    assert Run(tmp_path, text, *time, duration="3s").log("app-1") == "migrated"
 
 
 @pytest.mark.parametrize("fault", ["", '[[faults]]\nat = "1ms"\nkill = "broker 3"'])
@@ -173,5 +173,5 @@ def test_a_seed_repeats_with_faults_between_programs(deployment, tmp_path):
 
 
 def test_a_trial_does_not_wait_out_settle_while_only_a_dependency_runs(tmp_path):
-    command = [TRIAL, "exec", HERE / "deployments/go-redis.toml", "--json", "--no-plots", "--out", tmp_path]
+    command = [TRIAL, "run", "--exec", HERE / "deployments/go-redis.toml", "--json", "--no-plots", "--out", tmp_path]
     assert json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["sim_seconds"] < 60

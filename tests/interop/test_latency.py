@@ -25,8 +25,8 @@ producer.connect().then(async () => {
 
 
 def run(out: Path, seed: int, code: int, *command: str) -> tuple[Any, str]:
-    flags = ["--virtual-time", f"--seed={seed}", "--json", "--no-plots", f"--out={out}"]
-    line = [TRIAL, "exec", str(HERE / "latency/cut-off.toml"), *flags, "--", *command]
+    flags = [f"--seed={seed}", "--json", "--no-plots", f"--out={out}"]
+    line = [TRIAL, "run", "--exec", str(HERE / "latency/cut-off.toml"), *flags, "--", *command]
     done = subprocess.run(line, capture_output=True, text=True)
     assert done.returncode == code, done.stderr
     return json.loads(done.stdout), (out / f"cut-off/{seed}/command.log").read_text()

@@ -51,7 +51,7 @@ value = '{{"id": ${{id}}}}'
 
 
 def execute(folder: Path, *flags: str) -> dict[str, Any]:
-    arguments = ["exec", "shop.toml", "--no-plots", "--json", *flags]
+    arguments = ["run", "--exec", "shop.toml", "--no-plots", "--json", *flags]
     done = subprocess.run([TRIAL, *arguments], cwd=folder, capture_output=True, text=True)
     return json.loads(done.stdout.splitlines()[-1])
 

@@ -43,7 +43,7 @@ def test_a_correct_service_survives_stalls_and_repeats(service: str, program: st
             {{ at = "6s", for = "1s", stop = "client {program}/1" }},
         ]"""
     )
-    first, second = (json.loads(trial(tmp_path, "exec", "stalled.toml", "--seed", "0", "--json")) for _ in range(2))
+    first, second = (json.loads(trial(tmp_path, "run", "--exec", "stalled.toml", "--seed", "0", "--json")) for _ in range(2))
     assert first["faults_fired"] == 2
     assert first["digest"] == second["digest"]
 
@@ -57,5 +57,5 @@ def test_thread_sanitizer_runs_in_virtual_time(arguments: str, code: int, tmp_pa
         time = "virtual"
         programs = [{{ name = "job", command = "./races {arguments}" }}]"""
     )
-    printed = trial(tmp_path, "exec", "job.toml", code=code)
+    printed = trial(tmp_path, "run", "--exec", "job.toml", code=code)
     assert ("job/1 has a data race between" in printed) == bool(code)

@@ -24,7 +24,7 @@ def edited(tmp_path, old, new):
 
 
 def test_a_service_reads_and_writes_each_format_in_real_time(tmp_path):
-    output = trial("exec", HERE / "schemas/invoicing.toml", "--no-plots", "--out", tmp_path)
+    output = trial("run", "--exec", HERE / "schemas/invoicing.toml", "--real-time", "--no-plots", "--out", tmp_path)
     assert json.loads((tmp_path / "invoicing/0/record.json").read_text())["verdict"] == "pass"
     assert "nothing to match" not in output
 
@@ -33,7 +33,7 @@ def test_a_dropped_order_is_found_in_each_format_and_repeats_without_the_schema_
     scenario = edited(tmp_path, "invoicing.py", "invoicing.py --drop")
     scenario.write_text('settle = "20s"\n' + scenario.read_text())
     # Trial runs a failure twice, and exits with 3 if the digests differ.
-    trial("exec", scenario, "--virtual-time", "--no-plots", "--out", tmp_path / "out", code=1)
+    trial("run", scenario, "--exec", "--no-plots", "--out", tmp_path / "out", code=1)
     kept = tmp_path / "out/invoicing/0"
     findings = json.loads((kept / "record.json").read_text())["findings"]
     assert [(finding["check"], finding["count"]) for finding in findings] == [("missing-output", 3)]

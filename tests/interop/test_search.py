@@ -61,7 +61,7 @@ def test_a_bug_of_the_collection_is_found(bug, finding, tmp_path):
 
 @pytest.mark.parametrize("bug", SCRIPTED)
 def test_a_scripted_fault_shows_the_bug(bug, tmp_path):
-    assert "found as expected" in trial(tmp_path, "exec", COLLECTION / f"{bug}.toml", "--no-plots")
+    assert "found as expected" in trial(tmp_path, "run", "--exec", COLLECTION / f"{bug}.toml", "--no-plots")
 
 
 @pytest.mark.timeout(900)
@@ -80,5 +80,5 @@ def test_a_consumer_for_each_batch_is_a_rebalance_storm(consumers, code, tmp_pat
         topics = [{{ name = "orders" }}]
         programs = [{{ name = "job", command = {command} }}]"""
     )
-    printed = trial(tmp_path, "exec", "storm.toml", "--virtual-time", "--no-plots", code=code)
+    printed = trial(tmp_path, "run", "storm.toml", "--exec", "--no-plots", code=code)
     assert ("rebalance-storm" in printed) == bool(code)

@@ -76,10 +76,10 @@ def login_program(client, folder):
     return ["node", HERE / "node/login.js"] if client == "kafkajs" else [sys.executable, HERE / "security/login.py"]
 
 
-def log_in(client, folder, out, time="--virtual-time", pause="21"):
+def log_in(client, folder, out, time=(), pause="21"):
     """Returns the folder of the kept trial."""
     program, file = login_program(client, folder), scenario(folder, SECURE + 'max_reauth = "20s"')
-    output = trial("exec", file, time, "--no-plots", "--out", folder / out, "--", *program, pause)
+    output = trial("run", "--exec", file, *time, "--no-plots", "--out", folder / out, "--", *program, pause)
     printed = re.findall(r"^(?:[A-Z][A-Z0-9-]+ \d+|refused)$", output, re.M)
     assert printed == [f"{MECHANISMS[offset // 2]} {offset}" for offset in range(8)] + ["refused"], output
     assert "wrong password for billing" in output
@@ -95,7 +95,7 @@ def test_a_client_logs_in_and_renews_its_session_with_every_mechanism(client, tm
 
 
 def test_a_seed_repeats_and_recordings_of_both_times_replay(tmp_path, monkeypatch):
-    real = log_in("confluent-kafka", tmp_path, "real", "--real-time", "0")
+    real = log_in("confluent-kafka", tmp_path, "real", ["--real-time"], "0")
     first, second = (log_in("confluent-kafka", tmp_path, out) for out in ("first", "second"))
     assert (first / "traffic.bin").read_bytes() == (second / "traffic.bin").read_bytes()
     monkeypatch.delenv("KAFKA_PASSWORD")
@@ -113,7 +113,7 @@ def test_a_failure_under_revocation_is_kept_and_shrunk_without_secrets(tmp_path,
         {SECURE}max_reauth = "2s"
     """
     file, out = scenario(tmp_path, text), tmp_path / "out"
-    output = trial("exec", file, "--no-plots", "--out", out, code=1)
+    output = trial("run", "--exec", file, "--no-plots", "--out", out, code=1)
     assert "gave up with [redacted] and [redacted]" in output
     assert "1 of 1 faults took effect" in output
     log = (out / "secure/0/app-1.log").read_text()
@@ -184,16 +184,15 @@ def test_a_password_sent_to_a_plaintext_listener_is_not_recorded(tmp_path):
 def test_a_secret_in_the_command_is_not_kept(secret, tmp_path, monkeypatch):
     monkeypatch.delenv("KAFKA_TOKEN")
     file = scenario(tmp_path, SECURE)
-    output = trial("exec", file, "--virtual-time", "--out", tmp_path / "out", "--", "echo", secret, code=64)
+    output = trial("run", file, "--exec", "--out", tmp_path / "out", "--", "echo", secret, code=64)
     assert "occurs in the scenario or its command" in output
-    # In real time the command does not become part of the scenario.
-    output = trial("exec", file, "--no-plots", "--out", "real", "--", "sh", "-c", f"echo {secret}; exit 1", code=1)
-    assert "[redacted]" in output
+    output = trial("run", file, "--exec", "--real-time", "--out", "real", "--", "echo", secret, code=64)
+    assert "occurs in the scenario or its command" in output
     assert_no_secret_in(tmp_path)
 
 
 def test_a_token_that_a_variable_has_is_kept_by_its_name(tmp_path):
-    trial("exec", scenario(tmp_path, SECURE), "--virtual-time", "--out", tmp_path / "out", "--", "echo", TOKEN)
+    trial("run", scenario(tmp_path, SECURE), "--exec", "--out", tmp_path / "out", "--", "echo", TOKEN)
     assert "${secret:KAFKA_TOKEN}" in (tmp_path / "out/secure/0/scenario.toml").read_text()
     assert_no_secret_in(tmp_path)
 

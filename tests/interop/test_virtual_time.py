@@ -27,7 +27,7 @@ def test_a_seed_repeats(client, tmp_path):
 @pytest.mark.parametrize("client", ["confluent-kafka", "franz-go", "java"])
 def test_a_correct_service_survives_operations(client, tmp_path):
     scenario = clients.scenario(tmp_path, "operations.toml", client)
-    (result,) = trial("exec", scenario, "--virtual-time", "--out", tmp_path / "out")
+    (result,) = trial("run", scenario, "--exec", "--out", tmp_path / "out")
     assert result["faults_fired"] == result["faults_planned"] == 7
 
 
@@ -35,7 +35,7 @@ def test_pytest_waits_out_a_session_timeout(tmp_path):
     scenario = tmp_path / "cluster.toml"
     scenario.write_text('duration = "5m"\ntopics = [{ name = "orders" }]')
     pytest_command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", HERE / "virtual/session_timeout.py"]
-    command = [TRIAL, "exec", scenario, "--virtual-time", "--no-plots", "--out", tmp_path / "out", "--"]
+    command = [TRIAL, "run", scenario, "--exec", "--no-plots", "--out", tmp_path / "out", "--"]
     done = subprocess.run([*command, *pytest_command], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert "1 passed" in done.stdout
@@ -50,7 +50,7 @@ def test_programs_share_a_port_and_a_database_within_their_trial(tmp_path):
     scenario.write_text(f'programs = [{{ name = "api", command = {serve} }}]\ncommand = {{ run = {drive} }}')
 
     def outputs(out):
-        trial("exec", scenario, "--virtual-time", "--seeds", "0..2", "--jobs", "2", "--out", out)
+        trial("run", scenario, "--exec", "--seeds", "0..2", "--jobs", "2", "--out", out)
         return [(out / f"http/{seed}/command.log").read_text() for seed in range(2)]
 
     first = outputs(tmp_path / "first")

@@ -21,7 +21,7 @@ NAME = "upgrade-after-downgrade"
 def test_two_owners_are_named(restart: list[str], allow: list[str], held: int, code: int, tmp_path: Path) -> None:
     (tmp_path / "group.toml").write_text('duration = "60s"\ntopics = [{ name = "orders", partitions = 2 }]')
     program = [sys.executable, f"{HERE}/virtual/migration.py", *restart]
-    command = [TRIAL, "exec", "group.toml", "--virtual-time", "--no-plots", *allow, "--", *program]
+    command = [TRIAL, "run", "group.toml", "--exec", "--no-plots", *allow, "--", *program]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     output = done.stdout + done.stderr
     assert f"partitions held: {held}" in output

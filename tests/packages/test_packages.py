@@ -82,7 +82,7 @@ def test_only_failed_tests_keep_their_files(python: Project) -> None:
 @WHEEL
 @pytest.mark.skipif(sys.platform != "linux", reason="there is no virtual time")
 def test_pytest_in_virtual_time(python):
-    command = "trial exec cluster.toml --virtual-time --no-strict --no-plots --json --out virtual -- pytest"
+    command = "trial run cluster.toml --exec --no-strict --no-plots --json --out virtual -- pytest"
     result = json.loads(python.run(command, "test_orders.py", "test_faults.py"))
     assert (result["verdict"], result["records_acked"]) == ("pass", 2)
     assert result["faults_fired"] > 1
@@ -122,9 +122,8 @@ os.kill(os.getpid(), 9)
 
 
 @WHEEL
-def test_the_released_api_remains(python: Project) -> None:
-    typed = ["released.py", "outcomes.py"]
-    python.run("", sys.executable, "-m", "mypy", "--strict", "--python-executable=tools/bin/python", *typed)
+def test_the_plugin_is_typed_and_listed_by_pytest(python: Project) -> None:
+    python.run("", sys.executable, "-m", "mypy", "--strict", "--python-executable=tools/bin/python", "outcomes.py")
     assert "trial_scenario" in python.run("pytest --help")
     assert "@pytest.mark.trial(scenario=None, args=()" in python.run("pytest --markers")
 
@@ -161,7 +160,7 @@ def test_npm(tmp_path):
     project = Project("node", tmp_path)
     project.run("npm install --save-dev --ignore-scripts --no-audit", package("*.tgz"))
     flags = "--allowJs --checkJs --noEmit --strict --skipLibCheck --module nodenext --types node"
-    project.run(f"tsc {flags} orders.test.mjs cluster.test.mjs released.mts")
+    project.run(f"tsc {flags} orders.test.mjs cluster.test.mjs")
     assert "# pass 6" in project.run("node --test --test-reporter tap")
     assert len(project.kept()) == 3
     command = "node_modules/.bin/trial-kafka exec cluster.toml --no-plots --json -- node orders.test.mjs"

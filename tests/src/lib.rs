@@ -3,6 +3,7 @@
 pub mod damage;
 #[cfg(unix)]
 pub mod data_folder;
+pub mod files;
 pub mod json;
 pub mod laws;
 pub mod ordinary;

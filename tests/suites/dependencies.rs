@@ -9,7 +9,7 @@ use std::process::Command;
 fn the_simulator_depends_on_no_crate_for_real_programs() {
     let manifest: toml::Table = include_str!("../../Cargo.toml").parse().expect("a manifest");
     let workspace = &manifest["workspace"];
-    let runs_programs = |path: &str| path.starts_with("sim/programs") || path == "sim/init";
+    let runs_programs = |path: &str| ["sim/programs", "sim/supervisor", "sim/discover"].contains(&path);
     let mut dependents = BTreeSet::new();
     for member in workspace["members"].as_array().expect("a list of crates") {
         let folder = member.as_str().expect("a path");
@@ -28,7 +28,7 @@ fn the_simulator_depends_on_no_crate_for_real_programs() {
             }
         }
     }
-    assert_eq!(dependents, BTreeSet::from(["sim", "sim/command"]));
+    assert_eq!(dependents, BTreeSet::from(["sim/cli"]));
 }
 
 /// Otherwise `cargo run` or `cargo test -p PACKAGE` compiles the core again. Add what is missing to `tests/features`.
@@ -51,9 +51,9 @@ fn running_the_command_and_testing_one_package_use_the_features_of_the_workspace
         "-pbroker-core",
         "-psim-check",
         "-psim-drill",
-        "-psim-engine",
-        "-psim-init",
-        "-psim-command",
+        "-psim-runner",
+        "-psim-discover",
+        "-psim-cli",
         "-psim",
         "-ptests",
     ] {

@@ -21,7 +21,7 @@ const UNWANTED: [&str; 13] = [
     "prost",
     "rayon",
     "rustls",
-    "sim-command",
+    "sim-cli",
     "sim-import",
     "sim-shipped",
 ];

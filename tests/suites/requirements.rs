@@ -64,7 +64,6 @@ fn showing(count: Count) -> String {
             "",
         ),
         Count::Acknowledged | Count::Processed => shop("", "", ""),
-        _ => panic!("no scenario shows {count:?}"),
     }
 }
 

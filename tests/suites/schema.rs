@@ -77,14 +77,9 @@ fn it_takes_every_file_that_the_program_takes() {
 }
 
 fn toml_files(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("is a folder") {
-        let path = entry.expect("is listed").path();
-        if path.is_dir() {
-            toml_files(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "toml") {
-            files.push(path);
-        }
-    }
+    files.extend(
+        tests::files::below(folder).filter(|path| path.extension().is_some_and(|extension| extension == "toml")),
+    );
 }
 
 /// The same file with the first piece of text, which is right, and with the second, which is wrong.

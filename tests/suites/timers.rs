@@ -37,7 +37,7 @@ fn watch(scenario: &Scenario, seed: u64, is_end: fn(NodeId, NodeId, &Event) -> b
         victim: None,
         end: None,
     };
-    let (_, stopwatch) = world::run(setup, stopwatch);
+    let (_, stopwatch) = world::run(setup, &[], stopwatch);
     let (death, _) = stopwatch.victim.expect("somebody died");
     let end = stopwatch
         .end

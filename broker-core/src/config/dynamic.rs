@@ -234,17 +234,8 @@ fn parse_topic_default(version: KafkaVersion, topic_key: &str, text: &str) -> Re
     Ok(settings.config)
 }
 
-/// The dynamic configs of a broker, or of the cluster if there is none, after `changes`.
+/// The dynamic configs of a broker, or of the whole cluster if `broker` is `None`, after `changes`.
 pub fn change_broker_configs(
-    broker: Option<NodeId>,
-    properties: Properties,
-    changes: &[(String, ConfigChange)],
-) -> Result<Properties, String> {
-    change_broker_configs_in(KafkaVersion::LATEST, broker, properties, changes)
-}
-
-/// As [`change_broker_configs`], with the keys and bounds of `version` in place of the latest.
-pub fn change_broker_configs_in(
     version: KafkaVersion,
     broker: Option<NodeId>,
     mut properties: Properties,
@@ -304,7 +295,12 @@ mod tests {
     const BROKER: Option<NodeId> = Some(NodeId(1));
 
     fn set(broker: Option<NodeId>, key: &str, text: &str) -> Result<Properties, String> {
-        change_broker_configs(broker, Vec::new(), &[(key.into(), ConfigChange::Set(text.into()))])
+        change_broker_configs(
+            KafkaVersion::LATEST,
+            broker,
+            Vec::new(),
+            &[(key.into(), ConfigChange::Set(text.into()))],
+        )
     }
 
     #[test]

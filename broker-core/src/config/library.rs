@@ -8,6 +8,7 @@ macro_rules! libraries {
     ($($(#[$doc:meta])* $library:ident = $name:literal;)*) => {
         /// A client library.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash, Default, Serialize, Deserialize)]
+        #[non_exhaustive]
         pub enum Library { $($(#[$doc])* #[serde(rename = $name)] $library,)* }
 
         impl Library {

@@ -30,10 +30,7 @@ pub use auto_offset_reset::{AutoOffsetReset, UnknownReset};
 pub use behaviours::Behaviour;
 pub use cleanup_policy::CleanupPolicy;
 pub use clients::{ConsumerConfig, ProducerConfig};
-pub use dynamic::{
-    BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs,
-    change_broker_configs_in,
-};
+pub use dynamic::{BrokerConfigs, ConfiguredTopic, DynamicKey, Properties, TOPIC_SYNONYMS, change_broker_configs};
 pub use errors::{ErrorRow, Exchange, Failure, Reaction};
 pub use group::{GroupConfig, change_group_configs};
 pub use library::Library;

@@ -111,13 +111,8 @@ impl TopicSettings {
         found.map(|(_, text)| text.as_str())
     }
 
-    /// These settings after `changes`, in the latest version.
-    pub fn changed(self, changes: &[(String, ConfigChange)], defaults: &TopicConfig) -> Result<Self, String> {
-        self.changed_in(KafkaVersion::LATEST, changes, defaults)
-    }
-
-    /// The same with the keys and bounds of `version`.
-    pub fn changed_in(
+    /// These settings after `changes`, with the keys and bounds of `version`.
+    pub fn changed(
         mut self,
         version: KafkaVersion,
         changes: &[(String, ConfigChange)],
@@ -251,7 +246,7 @@ mod tests {
     use crate::config::{CleanupPolicy, Limit};
 
     fn apply(settings: TopicSettings, key: &str, change: ConfigChange) -> Result<TopicSettings, String> {
-        settings.changed(&[(key.into(), change)], &TopicConfig::default())
+        settings.changed(KafkaVersion::LATEST, &[(key.into(), change)], &TopicConfig::default())
     }
 
     fn defaults() -> TopicSettings {

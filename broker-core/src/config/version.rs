@@ -8,6 +8,7 @@ use core::str::FromStr;
 ///
 /// Versions have no order on purpose: code asks for a [`Difference`] by its name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Default)]
+#[non_exhaustive]
 pub enum KafkaVersion {
     /// Kafka 4.1.2.
     #[default]

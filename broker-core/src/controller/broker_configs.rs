@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::records::MetadataRecord;
 use super::view::View;
-use crate::config::{ConfigChange, TopicSettings, change_broker_configs_in};
+use crate::config::{ConfigChange, TopicSettings, change_broker_configs};
 use crate::protocol::{ErrorCode, IncrementalAlterConfigsRequest};
 use crate::types::NodeId;
 
@@ -25,7 +25,7 @@ pub(super) fn records(
         true => Vec::new(),
         false => view.image.broker_configs.get(broker).to_vec(),
     };
-    let configs = change_broker_configs_in(view.version, broker, before, &request.changes);
+    let configs = change_broker_configs(view.version, broker, before, &request.changes);
     let configs = configs.map_err(|message| (ErrorCode::InvalidRequest, Some(message)))?;
     // Eligible leader replicas are only safe if all brokers agree on the minimum (KIP-966).
     let min_isr = request.changes.iter().rfind(|(key, _)| key == TopicSettings::MIN_ISR);

@@ -77,7 +77,7 @@ fn topic_records(
         _ => {}
     }
     let mut settings = before
-        .changed_in(view.version, &request.changes, defaults)
+        .changed(view.version, &request.changes, defaults)
         .map_err(invalid)?;
     let id = id.ok_or((ErrorCode::UnknownTopicOrPartition, None))?;
     let current = view.image.topics[&id].settings();

@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut};
 
+use crate::protocol::varint::{take_unsigned, write_unsigned};
+
 /// The two encodings, numbered as the versions of a value in `__transaction_state`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Format {
@@ -18,7 +20,7 @@ impl Format {
     pub fn put_count(self, out: &mut Vec<u8>, count: Option<usize>) {
         match self {
             Format::Plain => out.put_i32(count.map_or(-1, |count| count as i32)),
-            Format::Flexible => put_varint(out, count.map_or(0, |count| count as u32 + 1)),
+            Format::Flexible => write_unsigned(out, count.map_or(0, |count| count as u64 + 1)),
         }
     }
 
@@ -33,7 +35,7 @@ impl Format {
     pub fn put_text(self, out: &mut Vec<u8>, text: &str) {
         match self {
             Format::Plain => out.put_i16(text.len() as i16),
-            Format::Flexible => put_varint(out, text.len() as u32 + 1),
+            Format::Flexible => write_unsigned(out, text.len() as u64 + 1),
         }
         out.put_slice(text.as_bytes());
     }
@@ -48,10 +50,10 @@ impl Format {
 
     pub fn put_tags(self, out: &mut Vec<u8>, tags: &[(u32, &[u8])]) {
         if self == Format::Flexible {
-            put_varint(out, tags.len() as u32);
+            write_unsigned(out, tags.len() as u64);
             for (tag, value) in tags {
-                put_varint(out, *tag);
-                put_varint(out, value.len() as u32);
+                write_unsigned(out, u64::from(*tag));
+                write_unsigned(out, value.len() as u64);
                 out.put_slice(value);
             }
         }
@@ -67,16 +69,6 @@ impl Format {
     }
 }
 
-fn put_varint(out: &mut Vec<u8>, mut value: u32) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
 fn varint(bytes: &mut &[u8]) -> Option<u32> {
-    let len = bytes.iter().take(5).position(|byte| *byte < 0x80)? + 1;
-    let groups = bytes.split_off(..len)?.iter().rev();
-    Some(groups.fold(0, |value, byte| value << 7 | u32::from(byte & 0x7f)))
+    take_unsigned(bytes, 5).map(|value| value as u32)
 }

@@ -87,11 +87,6 @@ impl Log {
         }
     }
 
-    /// The leader epoch of the last batch of the segments that were deleted.
-    pub fn deleted_epoch(&self) -> Option<LeaderEpoch> {
-        self.beginning.epoch
-    }
-
     /// The leader epoch of the record just before the log's start, if this log has had that.
     pub fn epoch_before_start(&self) -> Option<LeaderEpoch> {
         self.epoch_before_start

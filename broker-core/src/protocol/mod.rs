@@ -25,7 +25,7 @@ mod share_fetch;
 mod share_groups;
 mod share_state;
 mod transactions;
-mod varint;
+pub mod varint;
 mod wire_size;
 
 pub use crate::types::error;

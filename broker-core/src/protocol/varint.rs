@@ -12,12 +12,26 @@ pub(super) fn write_varint(out: &mut Vec<u8>, value: i32) {
 /// Appends `value` as a varlong.
 #[inline]
 pub(super) fn write_varlong(out: &mut Vec<u8>, value: i64) {
-    let mut rest = zigzag(value);
-    while rest >= 0x80 {
-        out.push(rest as u8 | 0x80);
-        rest >>= 7;
+    write_unsigned(out, zigzag(value));
+}
+
+/// Appends `value` as an unsigned varint, as flexible versions encode lengths and tags.
+#[inline]
+pub fn write_unsigned(out: &mut Vec<u8>, mut value: u64) {
+    while value >= 0x80 {
+        out.push(value as u8 | 0x80);
+        value >>= 7;
     }
-    out.push(rest as u8);
+    out.push(value as u8);
+}
+
+/// Removes an unsigned varint of at most `max_bytes` from the front of `bytes`.
+#[inline]
+pub fn take_unsigned(bytes: &mut &[u8], max_bytes: u32) -> Option<u64> {
+    let mut reader = Reader::new(bytes);
+    let value = reader.unsigned(max_bytes)?;
+    *bytes = reader.rest;
+    Some(value)
 }
 
 /// How many bytes `value` takes, as a varint or a varlong.

@@ -81,6 +81,17 @@ pub fn terminal_styled(text: &str) -> String {
     escaped + &terminal_lines(&text[plain_from..])
 }
 
+/// The text without the escape sequences with which tools colour their output.
+pub fn without_styles(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|c| matches!(c, '0'..='9' | ';' | '?'));
+        plain += rest.strip_prefix(char::is_alphabetic).unwrap_or(rest);
+    }
+    plain
+}
+
 /// Compact JSON with the same value that is safe to print like [`terminal`].
 pub fn json_line(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());

@@ -53,11 +53,7 @@ pub fn junit(run: &RunSummary) -> Result<String, quick_junit::SerializeError> {
 /// The XML of any test suites, in the form that all of Trial's commands write.
 pub fn junit_of_suites(suites: impl IntoIterator<Item = TestSuite>) -> Result<String, quick_junit::SerializeError> {
     let mut report = Report::new("trial");
-    for mut suite in suites {
-        // Released versions counted skipped cases in `disabled`, so users' scripts may read it.
-        suite.disabled = Some(suite.skipped);
-        report.add_test_suite(suite);
-    }
+    report.add_test_suites(suites);
     report.to_string()
 }
 

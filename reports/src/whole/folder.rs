@@ -5,6 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use walkdir::WalkDir;
+
 use super::checksums::{self, Checksums, checksum};
 use super::output::{Author, Output};
 
@@ -108,13 +110,10 @@ fn authors(folder: &Path, added: &BTreeSet<PathBuf>) -> io::Result<Vec<(PathBuf,
 /// The relative paths of all that is in and below a folder, except for folders and lists. Links are not followed.
 fn files(folder: &Path) -> io::Result<BTreeSet<PathBuf>> {
     let mut found = BTreeSet::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in WalkDir::new(folder).min_depth(1) {
         let entry = entry?;
-        let name = PathBuf::from(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            found.extend(files(&entry.path())?.iter().map(|inner| name.join(inner)));
-        } else if name != Path::new(checksums::FILE) {
-            found.insert(name);
+        if !entry.file_type().is_dir() && entry.file_name() != checksums::FILE {
+            found.extend(entry.path().strip_prefix(folder).map(Path::to_owned));
         }
     }
     Ok(found)

@@ -68,12 +68,10 @@ use broker_core::trace::Event;
 use broker_core::types::{NodeId, Offset, TopicPartition};
 use bytes::Bytes;
 use reports::record::{GroupTotals, Totals};
-use reports::units;
 use sim_events::history::{
     self, At, Entry, Environment, Link, NOWHERE, Neglect, Observer, OfferedLoad, Printed, Traffic,
 };
-use sim_events::{clocks, mark, words};
-use sim_scenario::scenario::{self, Scenario};
+use sim_scenario::scenario::Scenario;
 
 use crate::verdict::Findings;
 use deadline::{Deadline, Excuses, Who, slack};

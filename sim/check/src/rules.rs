@@ -21,18 +21,13 @@ pub(crate) const OUTPUTS: &RuleInfo = &RuleInfo {
     evidence: outputs::Outputs::EVIDENCE,
 };
 
-/// `name | merged: Kind Rule`, where `merged` is the name of a former rule that is now a part of this one.
+/// Declares the rules, each as `name: Kind Type`.
 macro_rules! rules {
-    (
-        $($name:ident $(| $merged:ident)*: $kind:ident $rule:ty,)*;
-        $($retired:ident: $retired_kind:ident $tier:ident,)*
-    ) => {
-        /// Every rule, in the order in which they see an event. A rule that has absorbed another is listed under both
-        /// names, and runs if either is selected. The last names are those of retired rules, and select nothing.
+    ($($name:ident: $kind:ident $rule:ty,)*) => {
+        /// Every rule, in the order in which they see an event.
         pub const RULES: &[RuleInfo] = &[$(
             RuleInfo { name: stringify!($name), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE },
-            $(RuleInfo { name: stringify!($merged), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE },)*
-        )* $(RuleInfo { name: stringify!($retired), kind: RuleKind::$retired_kind, evidence: Tier::$tier },)*];
+        )*];
 
         /// The state of every rule; `None` for one that is switched off.
         pub(crate) struct Rules {
@@ -49,11 +44,8 @@ macro_rules! rules {
             ///
             /// It is not generic, because its body is repeated for every rule, and each caller would get a copy.
             pub fn retain(&mut self, keep: &dyn Fn(RuleInfo) -> bool) {
-                let keeps_any = |names: &[&'static str], kind, evidence| {
-                    names.iter().any(|&name| keep(RuleInfo { name, kind, evidence }))
-                };
                 $(
-                    if !keeps_any(&[stringify!($name), $(stringify!($merged),)*], RuleKind::$kind, <$rule>::EVIDENCE) {
+                    if !keep(RuleInfo { name: stringify!($name), kind: RuleKind::$kind, evidence: <$rule>::EVIDENCE }) {
                         self.$name = None;
                     }
                 )*
@@ -135,7 +127,7 @@ rules! {
     leader_reads: SelfCheck client::reads::LeaderReads,
     producer_acks: SelfCheck client::responses::ProducerAcks,
     responses: SelfCheck client::responses::Responses,
-    retries | sends_expire: Guarantee client::retries::Retries,
+    retries: Guarantee client::retries::Retries,
 
     send_outcomes: Guarantee durability::acks::SendOutcomes,
     observed_offsets: Guarantee durability::acks::ObservedOffsets,
@@ -246,21 +238,4 @@ rules! {
     share_processing: Guarantee share::processing::ShareProcessing,
     share_outcomes: Guarantee share::outcomes::ShareOutcomes,
     access_decisions: SelfCheck authorization::AccessDecisions,
-    ;
-    // Unit tests of the core cover what these checked.
-    rack_placement: SelfCheck Brokers,
-    leader_progress: Timer Brokers,
-    replication_latency: Timer Brokers,
-    cleaner_progress: Timer Brokers,
-    transaction_timers: Timer Brokers,
-    record_delays: Timer Brokers,
-    coordinator_delays: Timer Brokers,
-    parked_requests: Timer Brokers,
-    broker_heartbeats: Timer Brokers,
-    inter_broker_timeouts: Timer Brokers,
-    client_timeouts: Timer Clients,
-    reconnects: Timer Clients,
-    idle_connections: Timer Brokers,
-    linger: Timer Clients,
-    quorum_timers: Timer Brokers,
 }

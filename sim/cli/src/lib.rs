@@ -66,9 +66,7 @@ use sim_runner::load::shipped;
 use args::{CommandLine, Verb};
 pub use exit::Exit;
 pub use line::TrialLine;
-pub use sim_runner::sweep::{Came, Ruled, judge};
 use sim_scenario::secrets;
-pub use sim_world::panics::Panic;
 use stale::Destinations;
 pub use trial::Runner;
 use trial::Simulator;
@@ -159,7 +157,6 @@ pub fn main_with(scenarios: shipped::Table, runner: Runner) -> ExitCode {
         Verb::Mutate(args) => mutate::mutate(args, &host),
         Verb::Hunt(args) => hunt::hunt(args, &host),
         Verb::Serve(args) => live::serve(args, &host),
-        Verb::Exec(args) => live::exec(args, &host),
         Verb::Fault(args) => live::fault::fault(args),
         Verb::List {
             paths,

@@ -10,7 +10,6 @@ use reports::record::{FindingLine, Measured, RunRecord};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sim_events::checks::{Word, title};
-use sim_runner::sweep::Ruled;
 use sim_runner::trial::Outcome;
 use sim_scenario::scenario::Scenario;
 
@@ -76,42 +75,36 @@ pub struct TrialLine {
 
 impl TrialLine {
     /// The line of a trial.
-    pub fn new(scenario: &Scenario, ruled: &Ruled) -> TrialLine {
-        let latencies = ruled.latencies.iter();
+    pub(crate) fn of(scenario: &Scenario, outcome: &Outcome, wall: Duration) -> TrialLine {
+        let judgement = &outcome.judgement;
+        let latencies = outcome.latencies.iter();
         TrialLine {
             scenario: scenario.name.clone(),
-            seed: ruled.seed,
-            verdict: ruled.verdict,
-            as_expected: ruled.verdict.is_as_expected(),
-            signature: ruled.signature.clone(),
-            title: ruled.signature.as_deref().and_then(title),
-            evidence: ruled.evidence.clone(),
-            digest: format!("{:016x}", ruled.digest),
-            sim_seconds: ruled.sim_time.as_secs_f64(),
-            wall_seconds: ruled.wall.as_secs_f64(),
-            records_acked: ruled.records_acked,
-            records_failed: ruled.records_failed,
-            records_unknown: ruled.records_unknown,
-            records_consumed: ruled.records_consumed,
-            events: ruled.events,
-            measures: ruled.measures.clone(),
+            seed: outcome.seed,
+            verdict: judgement.word,
+            as_expected: judgement.word.is_as_expected(),
+            signature: judgement.signature.clone(),
+            title: judgement.signature.as_deref().and_then(title),
+            evidence: judgement.evidence.clone(),
+            digest: format!("{:016x}", outcome.digest),
+            sim_seconds: outcome.sim_seconds,
+            wall_seconds: wall.as_secs_f64(),
+            records_acked: outcome.records_acked,
+            records_failed: outcome.records_failed,
+            records_unknown: outcome.records_unknown,
+            records_consumed: outcome.records_consumed,
+            events: outcome.events,
+            measures: outcome.measures.clone(),
             latencies: latencies
                 .map(|(span, latency)| (*span, latency.percentiles()))
                 .collect(),
-            faults_planned: ruled.faults_planned,
-            faults_fired: ruled.faults_fired,
-            untested: ruled.untested.clone(),
+            faults_planned: outcome.plan.len() as u64,
+            faults_fired: outcome.faults_fired(),
+            untested: outcome.untested.clone(),
             quirks: scenario.quirks.clone(),
-            findings: ruled.findings.clone(),
-            identities: Vec::new(),
-            details: without_histograms(ruled.details.clone()),
-        }
-    }
-
-    pub(crate) fn of(scenario: &Scenario, outcome: &Outcome, wall: Duration) -> TrialLine {
-        TrialLine {
+            findings: outcome.finding_lines(),
             identities: outcome.identities.all.iter().map(|one| one.about.clone()).collect(),
-            ..TrialLine::new(scenario, &Ruled::of(outcome, wall))
+            details: without_histograms(outcome.details.clone()),
         }
     }
 

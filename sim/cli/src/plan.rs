@@ -16,7 +16,7 @@ use sim_runner::sweep::keep::KeepError;
 use sim_scenario::scenario::{Expectation, Scenario, Time};
 use sim_scenario::toml_file::error::ScenarioError;
 
-use super::args::live::LiveArgs;
+use super::args::live::ServeArgs;
 use super::args::{RunArgs, Seed, SeedError, SeedRange, SweepArgs, places};
 use super::exit::Exit;
 use super::filter::{Filter, nothing_selected_hint, selects, unused};
@@ -322,17 +322,16 @@ fn run_plan(args: &RunArgs, selected: Vec<Loaded>, seeds: Seeds) -> RunPlan {
     }
 }
 
-/// What `trial exec` or `serve` is to run: one seed, unless more are asked for.
-pub fn plan_live(
+/// The plan of `trial serve`, which has one trial.
+pub fn plan_serve(
     loaded: Loaded,
-    args: &LiveArgs,
+    args: &ServeArgs,
     sweep: &SweepArgs,
-    seeds: Option<&SeedRange>,
     seed_variable: Option<&str>,
 ) -> Result<RunPlan, PlanError> {
     let loaded = args.overrides.apply(loaded)?;
     let first = one_seed(None, None, &loaded.scenario).unwrap_or(loaded.scenario.seeds.start);
-    let seeds = match asked_seeds(sweep, args.seed, seeds, seed_variable)? {
+    let seeds = match asked_seeds(sweep, args.seed, None, seed_variable)? {
         (Mode::Own, _) => (Mode::One, Some(only(Seed(first)))),
         seeds => seeds,
     };

@@ -307,7 +307,7 @@ impl Replay<'_> {
         window: Window,
         voice: &mut Voice,
     ) -> Result<(), Exit> {
-        let work = |gauge: &Gauge| panics::catch(|| follow(scenario, self.seed, selector, gauge));
+        let work = |gauge: &Gauge| panics::catch(|| follow(scenario, &[], self.seed, selector, Some(gauge)));
         let stations = match self.watched(scenario, false, voice, work) {
             (Ok(Ok(stations)), _) => stations,
             (Ok(Err(error)), hit_wall_limit) => {

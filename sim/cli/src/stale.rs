@@ -35,7 +35,7 @@ use crate::{bands, resume};
 pub const JUNIT: &str = "junit.xml";
 
 /// The verbs that end with a verdict on a whole folder. The others only add trials to one.
-const VERBS: [&str; 8] = ["run", "exec", "serve", "hunt", "drill", "mutate", "confirm", "merge"];
+const VERBS: [&str; 7] = ["run", "serve", "hunt", "drill", "mutate", "confirm", "merge"];
 
 /// What a baseline consists of. The summaries are last, since they make a folder a finished one.
 const DATA: [&str; 3] = [bands::FILE, run::FILE, stored::FILE];

@@ -34,8 +34,6 @@ mod writes;
 
 use std::path::PathBuf;
 
-use sim_check::programs::names;
-
 pub use error::Error;
 pub use service::infer;
 

@@ -241,7 +241,11 @@ impl Step {
         };
         Step::new(operation, move |scenario| {
             if let Some(config) = topic_config(scenario, &name)
-                && let Ok(changed) = TopicSettings::new(config.clone()).changed(&changes, &TopicConfig::default())
+                && let Ok(changed) = TopicSettings::new(config.clone()).changed(
+                    broker_core::config::KafkaVersion::LATEST,
+                    &changes,
+                    &TopicConfig::default(),
+                )
             {
                 *config = changed.config;
             }

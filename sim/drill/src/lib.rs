@@ -29,6 +29,7 @@ mod kind;
 mod layout;
 mod live;
 mod load;
+mod migration;
 pub mod mutate;
 pub mod operation;
 mod origins;

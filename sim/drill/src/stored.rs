@@ -5,6 +5,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::Deserialize;
 
+use crate::migration::migrate;
 use crate::results::{Results, Row};
 
 pub const FILE: &str = "drill.json";
@@ -43,7 +44,8 @@ impl Results {
         if schema_version > SCHEMA_VERSION {
             return Err(StoredError::Newer(path, schema_version));
         }
-        let results: Results = serde_json::from_str(&text).map_err(damaged)?;
+        let mut results: Results = serde_json::from_str(&text).map_err(damaged)?;
+        migrate(&mut results);
         // A merge replaces these folders, so they must lie within its own.
         for folder in results.rows.iter().flat_map(Row::folders) {
             let parts = Vec::from_iter(Path::new(folder).components());

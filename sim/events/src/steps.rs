@@ -7,6 +7,8 @@ use core::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 
+use broker_core::protocol::varint::{take_unsigned, write_unsigned};
+
 use crate::history::SimTime;
 
 pub const MILLISECOND: u64 = 1_000_000;
@@ -61,8 +63,8 @@ impl Steps {
     fn pack_latest(&mut self) {
         let (time, value) = self.latest;
         let difference = value.wrapping_sub(self.last_packed.1);
-        write_varint(&mut self.packed, time.0 - self.last_packed.0.0);
-        write_varint(&mut self.packed, ((difference << 1) ^ (difference >> 63)) as u64);
+        write_unsigned(&mut self.packed, time.0 - self.last_packed.0.0);
+        write_unsigned(&mut self.packed, ((difference << 1) ^ (difference >> 63)) as u64);
         self.last_packed = self.latest;
         if self.packed.len() > (self.checkpoints.len() + 1) * CHECKPOINT_BYTES {
             self.checkpoints.push((self.latest, self.packed.len()));
@@ -227,27 +229,8 @@ pub fn from_seconds(seconds: f64) -> SimTime {
 }
 
 #[inline(always)]
-fn write_varint(bytes: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        bytes.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number as u8);
-}
-
-#[inline(always)]
 fn read_varint(bytes: &mut &[u8]) -> u64 {
-    let mut number = 0;
-    let mut shift = 0;
-    loop {
-        let (&byte, rest) = bytes.split_first().expect("a varint ends with a byte below 0x80");
-        *bytes = rest;
-        number |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return number;
-        }
-        shift += 7;
-    }
+    take_unsigned(bytes, 10).expect("the steps were written as varints")
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ pub struct Hunted {
     pub findings: BTreeMap<String, Finding>,
     /// The failures that no rerun has confirmed, by their keys.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) unconfirmed: BTreeMap<String, Unconfirmed>,
+    pub unconfirmed: BTreeMap<String, Unconfirmed>,
     /// With real programs, how often each finding was seen, accepted or not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<FindingRow>,
@@ -83,7 +83,7 @@ pub struct Earlier {
 
 /// A trial whose failure was seen only once.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Unconfirmed {
+pub struct Unconfirmed {
     pub seed: u64,
     pub evidence: String,
     pub folder: PathBuf,

@@ -320,7 +320,7 @@ impl Planned {
             Origin::Mutated(_, envelope) => envelope,
             Origin::Drawn | Origin::Derived(_) => Envelope::of(&scenario, &outcome.plan),
         };
-        let names = world::names(&scenario);
+        let names = world::names(&scenario, &[]);
         let moment = |(order, time, node): coverage::NewOrder| Moment {
             order,
             nanos: time.0,

@@ -14,7 +14,7 @@ DEPLOYMENTS = {"python-postgresql": 20, "go-redis": 20, "node-http": 20, "spring
 
 def sweep(name: str, seeds: int, out: Path) -> list[tuple[str, bytes]]:
     """The digest and the service's output for each seed."""
-    command = [TRIAL, "exec", f"{HERE}/deployments/{name}.toml", "--seeds", f"0..{seeds}", "--json", "--no-plots"]
+    command = [TRIAL, "run", "--exec", f"{HERE}/deployments/{name}.toml", "--seeds", f"0..{seeds}", "--json", "--no-plots"]
     done = subprocess.run([*command, "--out", str(out)], capture_output=True, text=True)
     results = [json.loads(line) for line in done.stdout.splitlines()]
     if done.returncode != 0 or [result["faults_fired"] for result in results] != [4] * seeds:

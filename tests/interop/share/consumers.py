@@ -27,7 +27,7 @@ def run(folder: Path, *command: str | Path, code: int = 0) -> str:
     return done.stdout
 
 
-@pytest.mark.parametrize("time", ["--real-time", "--virtual-time"])
+@pytest.mark.parametrize("time", [["--real-time"], []], ids=["real", "virtual"])
 @pytest.mark.parametrize("client", CLIENTS)
 def test_a_killed_member_loses_nothing(client: str, time: str, tmp_path: Path) -> None:
     included = json.dumps(str(HERE / "share/faults.toml"))
@@ -35,7 +35,7 @@ def test_a_killed_member_loses_nothing(client: str, time: str, tmp_path: Path) -
     (tmp_path / "queue.toml").write_text(
         f'include = {included}\nprograms = [{{ name = "billing", command = {command} }}]'
     )
-    result = json.loads(run(tmp_path, TRIAL, "exec", "queue.toml", time, "--json", "--no-plots"))
+    result = json.loads(run(tmp_path, TRIAL, "run", "--exec", "queue.toml", *time, "--json", "--no-plots"))
     assert result["faults_fired"] == 3
     assert result["records_consumed"] > 50
     assert [note for note in result["untested"] if "pipeline" in note] == []

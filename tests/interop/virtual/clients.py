@@ -55,7 +55,7 @@ def loaded_machine() -> Iterator[None]:
 
 def sweep(path: Path, seeds: int, out: Path, user: str | None) -> list[tuple[str, str, bytes]]:
     """The digest, the verdict and the program's output for each seed."""
-    command = [TRIAL, "exec", str(path), "--virtual-time", "--seeds", f"0..{seeds}", "--json", "--no-plots"]
+    command = [TRIAL, "run", str(path), "--exec", "--seeds", f"0..{seeds}", "--json", "--no-plots"]
     done = subprocess.run([*command, "--out", str(out)], capture_output=True, text=True, user=user, cwd=path.parent)
     results = [json.loads(line) for line in done.stdout.splitlines()]
     if len(results) != seeds or any(result["faults_fired"] != 3 for result in results):
@@ -102,7 +102,7 @@ def cost(command: list[str]) -> Cost:
 
 def speed(folder: Path, client: str) -> bool:
     path, out = scenario(folder, "load.toml", client), str(folder / "out")
-    run = cost([TRIAL, "exec", str(path), "--virtual-time", "--no-plots", "--out", out])
+    run = cost([TRIAL, "run", str(path), "--exec", "--no-plots", "--out", out])
     # A replay of the recording does all that the trial did, except for running and supervising the program.
     world = cost([TRIAL, "replay", f"{out}/{client}/0", "--no-plots", "--out", str(folder / "replayed")]).total
     supervisor, program = run.own - world, run.total - run.own

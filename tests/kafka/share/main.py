@@ -63,7 +63,7 @@ def main() -> int:
         stored = {"format": FORMAT, "kafka": KAFKA_VERSION, "observations": kafka}
         OBSERVED.write_text(json.dumps(stored, indent=1, sort_keys=True) + "\n")
 
-    arguments = ["exec", "cluster.toml", "--seed=0", "--no-plots", f"--out={FOLDER / 'trial'}", "--", *command]
+    arguments = ["run", "--exec", "cluster.toml", "--seed=0", "--no-plots", f"--out={FOLDER / 'trial'}", "--", *command]
     done = subprocess.run([TRIAL, *arguments], cwd=HERE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     trial = parse(done.stdout)
     pairs = [Difference(name, kafka.get(name), trial.get(name)) for name in sorted(kafka | trial)]

@@ -39,7 +39,7 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
         let text = fs::read(root.join(name)).expect("the file is there");
         write_if_new(&copy.join(name), &planted(name, &text, mutants));
     }
-    let mut cargo = cargo(root, copy, "build");
+    let mut cargo = cargo(copy, "build");
     cargo.args(["--profile", profile, "--bin", "trial"]);
     // Tests have built the dependencies with the features of the whole workspace.
     cargo.args(is_dev.then_some("--workspace"));
@@ -54,8 +54,8 @@ pub fn build(root: &Path, copy: &Path, is_dev: bool, mutants: &[Site]) -> Result
 }
 
 /// The unit tests of the core that fail in the built `copy`, with this mutant or without any.
-pub fn failing_tests(root: &Path, copy: &Path, switch: Option<usize>) -> Vec<String> {
-    let output = cargo(root, copy, "test")
+pub fn failing_tests(copy: &Path, switch: Option<usize>) -> Vec<String> {
+    let output = cargo(copy, "test")
         .args(["--package", "broker-core", "--package", "test-features", "--lib"])
         // A mutant may make a test spin.
         .args(["--config", r#"target.'cfg(all())'.runner = "timeout --verbose 300""#])
@@ -84,7 +84,7 @@ pub fn failing_tests(root: &Path, copy: &Path, switch: Option<usize>) -> Vec<Str
     failed
 }
 
-fn cargo(root: &Path, copy: &Path, subcommand: &str) -> Command {
+fn cargo(copy: &Path, subcommand: &str) -> Command {
     let mut cargo = Command::new("cargo");
     cargo.args([subcommand, "--message-format", "short", "--target-dir", "build"]);
     // The copy is inside the repository, so cargo would add the flags of both.

@@ -107,7 +107,7 @@ fn main() {
         }
     };
     if arguments.unit_tests {
-        let failed = copy::failing_tests(&root, &folder, None);
+        let failed = copy::failing_tests(&folder, None);
         assert!(failed.is_empty(), "unit tests fail without a mutant: {failed:?}");
     }
     let hunter = Hunter {
@@ -133,7 +133,7 @@ fn main() {
             site.change
         );
         if arguments.unit_tests && !matches!(end, End::Found { .. }) {
-            match copy::failing_tests(&root, &hunter.folder, Some(switch)).first() {
+            match copy::failing_tests(&hunter.folder, Some(switch)).first() {
                 Some(test) => println!("    fails the unit test {test}"),
                 None => println!("    PASSES the unit tests"),
             }

@@ -176,16 +176,8 @@ fn is_hidden(file: &Path) -> bool {
 
 /// The regular files in and below a folder, with their contents.
 fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for path in fs::read_dir(folder)
-        .expect("a folder")
-        .map(|entry| entry.expect("an entry").path())
-    {
-        if path.is_dir() && !path.is_symlink() {
-            found.extend(files(&path));
-        } else if path.is_file() {
-            found.insert(path.clone(), fs::read(path).expect("a file"));
-        }
-    }
-    found
+    let files = crate::files::below(folder).filter(|path| path.is_file());
+    files
+        .map(|path| (path.clone(), fs::read(path).expect("a file")))
+        .collect()
 }

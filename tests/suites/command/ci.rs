@@ -234,9 +234,7 @@ fn a_run_leaves_summaries(place: &Place) {
     );
     let xml = fs::read_to_string(place.0.join("out/j.xml")).expect("is there");
     assert!(
-        xml.contains(
-            "<testsuite name=\"durability\" tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"1\" disabled=\"0\">"
-        ),
+        xml.contains("<testsuite name=\"durability\" tests=\"2\" skipped=\"0\" errors=\"0\" failures=\"1\">"),
         "{xml}"
     );
     // The page is added to; it is the page of a whole job.

@@ -109,7 +109,7 @@ fn an_empty_file_is_a_scenario_only_for_real_clients(place: &Place) {
                 .ended(64)
                 .prints("a.toml is empty");
         }
-        place.real("exec a.toml -- true").ended(0);
+        place.real("run a.toml --exec --real-time -- true").ended(0);
     }
 }
 

@@ -93,12 +93,8 @@ fn own_files_stay_beside_a_trial_that_is_replaced(place: &Place) {
 }
 
 fn remove_checksums(folder: &Path) {
-    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            remove_checksums(&path);
-        } else if path.ends_with(".trial-checksums") {
-            fs::remove_file(path).unwrap();
-        }
+    for path in tests::files::below(folder).filter(|path| path.ends_with(".trial-checksums")) {
+        fs::remove_file(path).unwrap();
     }
 }
 

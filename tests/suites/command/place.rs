@@ -69,10 +69,7 @@ impl Place {
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::env::current_exe().expect("this executable"));
         let mut arguments: Vec<&str> = arguments.split_whitespace().collect();
-        if let [
-            "run" | "replay" | "shrink" | "why" | "hunt" | "serve" | "exec" | "report",
-            ..,
-        ] = arguments[..]
+        if let ["run" | "replay" | "shrink" | "why" | "hunt" | "serve" | "report", ..] = arguments[..]
             && !self.1.load(Ordering::Relaxed)
         {
             arguments.insert(1, "--no-plots");

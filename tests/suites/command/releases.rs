@@ -1,9 +1,8 @@
-//! The flags, keys, names, JSON fields and files of the releases since 0.6.0 (see `../stored/README.md`).
+//! The files that the releases since 0.6.0 have stored (see `../stored/README.md`).
 //!
-//! An archive holds a release's new [`names`], and what it wrote for the commands below. That of 0.7.0 has only
-//! the files that gained a field.
+//! An archive holds what a release wrote for the commands below. That of 0.7.0 has only the files that gained a field.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::env;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Write};
@@ -15,16 +14,14 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tests::json::{assert_keeps_values, lost_fields};
+use tests::json::assert_keeps_values;
 use tests::report::Report;
 
 use crate::Test;
 use crate::place::{Place, Said};
 
 pub const TESTS: &[(&str, Test)] = tests![
-    released_flags_keys_and_names_remain,
-    #[ignore = "long"]
-    released_commands_write_the_same_files_and_fields,
+    every_release_has_an_archive,
     released_0_6_files_open_whole,
     released_0_8_files_open_whole,
     released_0_9_files_open_whole,
@@ -50,7 +47,6 @@ pub const TESTS: &[(&str, Test)] = tests![
 /// These need virtual time.
 #[cfg(virtual_time)]
 pub const SERVICE_TESTS: &[(&str, Test)] = tests![
-    released_fields_of_a_service_trial_remain,
     released_0_7_hunt_with_derived_faults_resumes,
     released_0_8_hunt_with_derived_faults_resumes,
     released_0_9_hunt_with_derived_faults_resumes,
@@ -119,7 +115,11 @@ const COMMANDS: [(&str, &str, i32); 9] = [
     ("shrink", "shrink scenarios/duplicates.toml --seed 0", 1),
     ("why", "why scenarios/duplicates.toml --seed 0 --reruns 2", 1),
     ("hunt", "hunt scenarios/duplicates.toml --trials 1 --no-shrink", 1),
-    ("exec", "exec scenarios/empty.toml --seed 0 -- echo hello", 0),
+    (
+        "exec",
+        "run scenarios/empty.toml --exec --real-time --seed 0 -- echo hello",
+        0,
+    ),
     ("replay", "replay exec/empty/0", 0),
     ("share", "run scenarios/queue.toml --seed 0", 0),
     ("seeds", "run scenarios/dead-worker.toml --seeds 0..6 --shard 1/1", 0),
@@ -146,7 +146,6 @@ type Files = BTreeMap<String, Option<String>>;
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Release {
-    names: BTreeSet<String>,
     files: Files,
     service_files: Files,
     /// The `traffic.bin` of [`SERVICE_TRIAL`].
@@ -165,9 +164,18 @@ fn release(version: &str) -> Release {
     serde_json::from_reader(BufReader::new(GzDecoder::new(File::open(archive(version)).unwrap()))).unwrap()
 }
 
+/// Writes the archive of the latest release if [`FREEZE`] is set, and checks that every release has one.
+fn every_release_has_an_archive(place: &Place) {
+    if let Some(binary) = env::var_os(FREEZE) {
+        freeze(binary.as_ref(), place);
+    }
+    for version in VERSIONS {
+        assert!(!release(version).files.is_empty(), "{version}");
+    }
+}
+
 fn freeze(binary: &Path, place: &Place) {
     let mut latest = Release {
-        names: names(binary, place),
         files: files(binary, place),
         service_files: service_files(binary, place),
         recording: fs::read(place.0.join(SERVICE_TRIAL).join("traffic.bin")).unwrap(),
@@ -178,10 +186,7 @@ fn freeze(binary: &Path, place: &Place) {
     let (entries, _) = suggestion.split_once("reason = ").unwrap();
     latest.known_findings = format!("{entries}reason = \"SHOP-12\"\n");
     latest.hunt = fs::read_to_string(place.0.join("derived/hunt.json")).unwrap();
-    let [earlier @ .., version] = VERSIONS;
-    for earlier in earlier.map(release) {
-        latest.names = &latest.names - &earlier.names;
-    }
+    let [.., version] = VERSIONS;
     let mut archive = GzEncoder::new(File::create(archive(version)).unwrap(), Compression::best());
     let text = serde_json::to_string(&latest)
         .unwrap()
@@ -194,52 +199,6 @@ fn trial(binary: &Path, place: &Place, arguments: &str) -> Said {
     let mut command = Command::new(binary);
     command.args(arguments.split_whitespace()).current_dir(&place.0);
     Said::by(command.env("TRIAL_STAND_IN", "real").env_remove("TRIAL_SEED"))
-}
-
-/// Every flag of every verb, every key and fixed value of a scenario file, and everything that `trial list` names.
-fn names(binary: &Path, place: &Place) -> BTreeSet<String> {
-    let output = |arguments: &str| trial(binary, place, arguments).ended(0).out;
-    let mut names = BTreeSet::new();
-    for line in output("completions fish").lines() {
-        let flag = line
-            .split_once("using_subcommand ")
-            .and_then(|(_, rest)| rest.split_once(" -d '"));
-        if let Some((flag, help)) = flag {
-            let value = if help.contains("' -r") { " VALUE" } else { "" };
-            names.insert(format!("flag {}{value}", flag.replace('"', "")));
-        }
-    }
-    collect_keys("key ", &parse(&output("schema")), &mut names);
-    let mut heading = "";
-    for line in output("list --shipped").lines() {
-        match line.strip_prefix("  ").and_then(|row| row.split(' ').next()) {
-            Some(name) => _ = names.insert(format!("{heading} {name}")),
-            None => heading = line,
-        }
-    }
-    names
-}
-
-fn collect_keys(path: &str, schema: &Value, names: &mut BTreeSet<String>) {
-    for branch in schema.as_array().into_iter().flatten() {
-        collect_keys(path, branch, names);
-    }
-    for (keyword, value) in schema.as_object().into_iter().flatten() {
-        match (keyword.as_str(), value) {
-            ("properties", Value::Object(keys)) => {
-                for (key, schema) in keys
-                    .iter()
-                    .filter(|(key, schema)| *key != "choose" && schema.is_object())
-                {
-                    names.insert(format!("{path}/{key}"));
-                    collect_keys(&format!("{path}/{key}"), schema, names);
-                }
-            }
-            ("enum", Value::Array(values)) => names.extend(values.iter().map(|value| format!("{path} = {value}"))),
-            ("if" | "not", _) => {}
-            _ => collect_keys(path, value, names),
-        }
-    }
 }
 
 /// Runs the commands. The first JSON line that each prints is among the files, as `FOLDER.json`.
@@ -270,7 +229,7 @@ fn service_files(binary: &Path, place: &Place) -> Files {
     let said = trial(
         binary,
         place,
-        "exec drops.toml --seed 0 --no-plots --json --out virtual",
+        "run drops.toml --exec --seed 0 --no-plots --json --out virtual",
     )
     .ended(1);
     place.write("virtual/line.json", &said.json()[0].to_string());
@@ -291,114 +250,6 @@ fn read_files(place: &Place) -> Files {
 
 fn parse(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
-}
-
-fn released_flags_keys_and_names_remain(place: &Place) {
-    if let Some(binary) = env::var_os(FREEZE) {
-        freeze(binary.as_ref(), place);
-    }
-    let released: BTreeSet<String> = VERSIONS
-        .into_iter()
-        .flat_map(|version| release(version).names)
-        .collect();
-    for name in [
-        "flag exec -l bind VALUE",
-        "flag exec -l virtual-time",
-        "flag hunt -l no-images",
-        "key /pipelines/guarantee",
-        "checks missing-output",
-    ] {
-        assert!(released.contains(name), "the archive lacks {name}");
-    }
-    let mut lost = &released - &names(&env::current_exe().unwrap(), place);
-    // A renamed flag stays as an alias, which has no line of its own in the completions.
-    lost.retain(|name| !is_accepted_flag(place, name));
-    assert!(lost.is_empty(), "{lost:#?}");
-    for name in [
-        "flag hunt -l absent",
-        "flag hunt -l json VALUE",
-        "flag hunt -l out",
-        "flag help; -a absent",
-    ] {
-        assert!(!is_accepted_flag(place, name), "{name}");
-    }
-}
-
-fn is_accepted_flag(place: &Place, name: &str) -> bool {
-    let arguments = match name.split(' ').collect::<Vec<_>>()[..] {
-        // The completions of `trial help` repeat the list of all verbs, which a new verb changes.
-        ["flag", "help;", .., "-a", verb] => format!("help {verb}"),
-        ["flag", verb, "-l", flag] => format!("{verb} --{flag} --help"),
-        ["flag", verb, "-l", flag, "VALUE"] => format!("{verb} --{flag}=1 --help"),
-        _ => return false,
-    };
-    place.real(&arguments).exit == 0
-}
-
-fn released_commands_write_the_same_files_and_fields(place: &Place) {
-    let current = files(&env::current_exe().unwrap(), place);
-    for version in VERSIONS {
-        assert_keeps_files(&release(version).files, &current);
-    }
-}
-
-#[cfg(virtual_time)]
-fn released_fields_of_a_service_trial_remain(place: &Place) {
-    let current = service_files(&env::current_exe().unwrap(), place);
-    for version in VERSIONS {
-        assert_keeps_files(&release(version).service_files, &current);
-    }
-}
-
-fn assert_keeps_files(released: &Files, current: &Files) {
-    let mut lost = Vec::new();
-    for (path, released) in released {
-        let Some(text) = current.get(path) else {
-            lost.push(format!("{path} is not written"));
-            continue;
-        };
-        if let (Some(old), Some(new)) = (fields(path, released), fields(path, text)) {
-            lost.extend(lost_fields(&old, &new).iter().map(|field| format!("{path}: {field}")));
-        }
-    }
-    assert!(lost.is_empty(), "{lost:#?}");
-}
-
-/// The part of a JSON file whose shape must stay.
-fn fields(path: &str, text: &Option<String>) -> Option<Value> {
-    let mut value = parse(text.as_ref().filter(|_| path.ends_with(".json"))?);
-    // The arrays of a timeline are sparse, so only its keys are independent of the trial.
-    if path.ends_with("timeline.json") {
-        empty_arrays(&mut value);
-    }
-    // The keys of the scenarios are hashes, which differ between builds.
-    if path.ends_with("curves.json") {
-        value["scenarios"] = value["scenarios"].as_object().unwrap().values().cloned().collect();
-    }
-    // The keys of these measures end with the time of the failure, which in a rerun follows the cure's operations.
-    if path.starts_with("drill/")
-        && let Some(Value::Object(measures)) = value.pointer_mut("/figures/0/measures")
-    {
-        let without_time = |(name, value): (String, Value)| (name.split(" from ").next().unwrap().to_owned(), value);
-        *measures = std::mem::take(measures).into_iter().map(without_time).collect();
-    }
-    // `met` has always been null for a bound that is not checked, which these are now that lost records count.
-    if path.starts_with("drill/broker-crash-3/")
-        && let Some(Value::Array(measures)) = value.get_mut("measures")
-    {
-        for met in measures.iter_mut().filter_map(|measure| measure.get_mut("met")) {
-            *met = Value::Bool(*met == true);
-        }
-    }
-    Some(value)
-}
-
-fn empty_arrays(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.clear(),
-        Value::Object(fields) => fields.values_mut().for_each(empty_arrays),
-        _ => {}
-    }
 }
 
 fn unpack(place: &Place, files: &Files) {

@@ -37,7 +37,6 @@ fn stale_results_go_when_any_command_fails_to_load(place: &Place) {
         "run broken.toml",
         "run scenarios/a.toml --baseline absent",
         "run broken.toml --exec --seed 0",
-        "exec broken.toml",
         "serve broken.toml",
         "hunt broken.toml --trials 1",
         "drill broken.toml",

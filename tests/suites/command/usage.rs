@@ -13,7 +13,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     one_list_is_printed_unless_a_folder_has_its_name,
     lint_prints_each_problem_as_json,
     simulated_services_are_services,
-    renamed_flags_have_both_names,
+    an_import_reads_the_active_profile,
 ];
 
 fn help_has_each_verb_in_one_group(place: &Place) {
@@ -128,19 +128,11 @@ fn simulated_services_are_services(place: &Place) {
     place.trial("explain simulated_services").ended(0).prints("ambiguous");
 }
 
-fn renamed_flags_have_both_names(place: &Place) {
+fn an_import_reads_the_active_profile(place: &Place) {
     place.write("application.properties", "spring.kafka.producer.acks=all");
     place.write("application-fast.properties", "spring.kafka.producer.batch-size=4321");
-    for flag in ["active-profile", "profile"] {
-        place
-            .trial(&format!("init {flag}.toml --from application.properties --{flag} fast"))
-            .ended(0);
-        assert!(place.text(&format!("{flag}.toml")).contains("4321"));
-    }
-    for verb in ["hunt --trials 1", "shrink", "why"] {
-        let said = place
-            .trial(&format!("{verb} a.toml --exec --no-images --no-snapshots"))
-            .ended(64);
-        said.prints("'--no-snapshots' cannot be used multiple times");
-    }
+    place
+        .trial("init a.toml --from application.properties --active-profile fast")
+        .ended(0);
+    assert!(place.text("a.toml").contains("4321"));
 }

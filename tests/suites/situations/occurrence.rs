@@ -209,7 +209,7 @@ impl Recording {
             duration: scenario.duration.as_secs_f64(),
             ..Recording::default()
         };
-        world::run(setup, recording).1
+        world::run(setup, &[], recording).1
     }
 
     fn is_of_orders(&self, partition: TopicPartition) -> bool {

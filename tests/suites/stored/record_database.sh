@@ -10,7 +10,7 @@ cp "$data"/ledger/* "$work"
 cd "$work"
 
 # The service is meant to fail.
-"$trial" exec ledger.toml --seed 0 --no-plots --quiet --out out || [[ $? == 1 ]]
+"$trial" run ledger.toml --exec --seed 0 --no-plots --quiet --out out || [[ $? == 1 ]]
 mkdir -p "$data/database-$version"
 for file in scenario.toml record.json timeline.json traffic.bin; do
     gzip --best --no-name <"out/ledger/0/$file" >"$data/database-$version/$file.gz"

@@ -130,7 +130,7 @@ fn new_topic(cx: Context<'_>, topic: &CreatableTopic) -> Result<NewTopic, (Error
     }
     let defaults = cx.config.topic_defaults();
     let changes = Vec::from_iter(changes);
-    let settings = TopicSettings::new(defaults.clone()).changed_in(cx.config.version, &changes, &defaults);
+    let settings = TopicSettings::new(defaults.clone()).changed(cx.config.version, &changes, &defaults);
     let settings = settings.map_err(|message| (ErrorCode::InvalidConfig, error_text(&message)))?;
 
     let mut assigned: Vec<_> = topic.assignments.iter().collect();

@@ -35,7 +35,7 @@ pub(crate) fn checked(contract: &Contract, counts: &[Counts], invariants: &BTree
             },
             None => Subject::Pipeline { input, output },
         };
-        checked.add_with_route(subject, *counts, Some(route));
+        checked.add(subject, *counts, Some(route));
     }
     for (index, invariant) in contract.invariants.iter().enumerate() {
         let mut counts = Counts::default();
@@ -44,7 +44,7 @@ pub(crate) fn checked(contract: &Contract, counts: &[Counts], invariants: &BTree
             counts.matched = u64::from(*has_held);
         }
         let name = invariant.name.clone();
-        checked.add(Subject::Invariant { name }, counts);
+        checked.add(Subject::Invariant { name }, counts, None);
     }
     checked
 }

@@ -16,14 +16,9 @@ pub mod rows;
 mod sequence;
 mod standstill;
 
-use std::collections::BTreeMap;
+use reports::checked::Counts;
+use sim_events::history::Printed;
 
-use broker_core::types::NodeId;
-use reports::checked::{Checked, Counts};
-use sim_events::history::{At, Listing, Printed};
-use sim_scenario::scenario::Pipeline;
-
-use crate::Finish;
 pub use crate::model::disturbances::{Cause, Disturbance, slack};
 pub use crate::model::external::routine::{AFTERMATH, Routine};
 pub use crate::model::external::wording::Wording;

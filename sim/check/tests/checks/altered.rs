@@ -410,7 +410,7 @@ pub(super) fn findings_of_seed(text: &str, seed: u64, altered: Altered) -> Findi
         seed,
         Between(
             altered,
-            Checks::of(&Contract::of(&judged, &world::names(&judged)).with_self_test()),
+            Checks::of(&Contract::of(&judged, &world::names(&judged, &[])).with_self_test()),
         ),
     );
     finish(checks, &report)
@@ -424,7 +424,7 @@ pub(super) fn run<O: Observer>(scenario: &Scenario, seed: u64, observer: O) -> (
         trace: false,
         gauge: None,
     };
-    world::run(setup, observer)
+    world::run(setup, &[], observer)
 }
 
 pub(super) fn finish(checks: Checks, report: &Report) -> Findings {
@@ -520,7 +520,7 @@ fn wakes_without_an_output_need_a_short_period() {
             &format!("[cluster.config]\n\"log.flush.scheduler.interval.ms\" = {period}"),
         );
         let scenario = parse("altered", "altered.toml", &text).expect("it is valid").scenario;
-        let mut checks = Checks::new(&scenario, &world::names(&scenario));
+        let mut checks = Checks::new(&scenario, &world::names(&scenario, &[]));
         checks.spins(At::default(), NodeId(1), 300);
         assert_eq!(checks.findings().violations(Check::L11), spins);
     }

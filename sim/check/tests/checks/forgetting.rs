@@ -56,7 +56,7 @@ fn scenario(producer: &str, commit: &str, is_unclean: bool, more: &str) -> Scena
 }
 
 fn checks(scenario: &Scenario, forget_every: Option<usize>) -> Checks {
-    let mut contract = Contract::of(scenario, &world::names(scenario));
+    let mut contract = Contract::of(scenario, &world::names(scenario, &[]));
     contract.forget_every = forget_every;
     Checks::of(&contract)
 }

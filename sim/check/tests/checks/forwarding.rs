@@ -29,7 +29,7 @@ const RETRYING: &str = "program = 'retry-topic', retry_topic = 'retry', backoff 
 
 fn judge(text: &str) -> Judged {
     let scenario = parse("shop", "shop.toml", text).expect("it is valid").scenario;
-    let checks = Checks::new(&scenario, &sim_world::world::names(&scenario));
+    let checks = Checks::new(&scenario, &sim_world::world::names(&scenario, &[]));
     let (report, checks) = altered::run(&scenario, 0, checks);
     let judged = altered::judge(checks, &report);
     assert!(judged.findings.is_clean(), "{:#?}", judged.findings);

@@ -47,7 +47,7 @@ impl Observer for Counting {
 #[test]
 fn a_partition_without_traffic_is_active_only_while_a_replica_is_out_of_sync() {
     let scenario = parse("idle", "idle.toml", SCENARIO).expect("it is valid").scenario;
-    let checks = Checks::new(&scenario, &world::names(&scenario));
+    let checks = Checks::new(&scenario, &world::names(&scenario, &[]));
     let (_, Counting(_, active)) = run(&scenario, 0, Counting(checks, Vec::new()));
     assert_eq!([8, 23, 48].map(|second| active[second]), [0, 30, 0], "{active:?}");
 }

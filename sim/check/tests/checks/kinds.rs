@@ -39,7 +39,7 @@ fn judged(keys: &str, programs: fn(&mut Contract), altered: Altered) -> Judged {
         Altered::Scenario(word, other) => read(&text.replace(word, other)),
         _ => read(&text),
     };
-    let mut contract = Contract::of(&seen, &world::names(&seen));
+    let mut contract = Contract::of(&seen, &world::names(&seen, &[]));
     programs(&mut contract);
     let (report, Between(_, checks)) = run(&read(&text), 0, Between(altered, Checks::of(&contract)));
     judge(checks, &report)

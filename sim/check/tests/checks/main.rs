@@ -52,8 +52,6 @@ mod weaknesses;
 mod witness;
 
 use script::{Contract, PLAIN, found, judge};
-// The checks find the rules for pipelines at link time.
-use sim_check::programs::judge as _;
 
 use sim_check::Judged;
 use sim_events::checks::Ruling;

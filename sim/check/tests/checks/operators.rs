@@ -79,7 +79,7 @@ fn run(text: &str) -> (Report, Judged) {
     let scenario = parse("operators", "operators.toml", text)
         .expect("it is valid")
         .scenario;
-    let checks = Checks::of(&Contract::of(&scenario, &world::names(&scenario)).with_self_test());
+    let checks = Checks::of(&Contract::of(&scenario, &world::names(&scenario, &[])).with_self_test());
     let (report, checks) = altered::run(&scenario, 0, checks);
     let judged = altered::judge(checks, &report);
     assert!(

@@ -50,7 +50,8 @@ impl Observer for Requests {
 fn findings(text: &str, alter: fn(&mut Response)) -> Findings {
     let text = format!("evidence = 'wire'\n{text}");
     let scenario = parse("owners", "owners.toml", &text).unwrap().scenario;
-    let checks = Checks::new(&scenario, &world::names(&scenario)).with_rules(|rule| rule.evidence == Tier::Requests);
+    let checks =
+        Checks::new(&scenario, &world::names(&scenario, &[])).with_rules(|rule| rule.evidence == Tier::Requests);
     let (_, observer) = run(&scenario, 0, Requests { checks, alter });
     observer.checks.findings().clone()
 }

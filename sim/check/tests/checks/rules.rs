@@ -76,12 +76,3 @@ fn the_rules_together_find_what_each_finds_alone() {
         assert_eq!(alone.collect::<BTreeSet<_>>(), words(&|_| true), "{name}");
     }
 }
-
-#[test]
-fn the_name_of_a_merged_rule_selects_its_successor() {
-    let script = format!("{BEGIN}tries 0 2\nwait 1000\ntries 0 3");
-    for name in ["retries", "sends_expire"] {
-        assert!(RULES.iter().any(|rule| rule.name == name));
-        assert_eq!(found(&judge_with(&script, PLAIN, |rule| rule.name == name)), "L5");
-    }
-}

@@ -23,7 +23,7 @@ pub struct FailedArgs {
     #[arg(long)]
     pub exec: bool,
     /// Start the programs from scratch in every trial, instead of restoring a snapshot of their start-up
-    #[arg(long, visible_alias = "no-images", requires = "exec")]
+    #[arg(long, requires = "exec")]
     pub no_snapshots: bool,
     /// Skip the SVG and PNG plots, to save time. The HTML reports still have their charts
     #[arg(long)]

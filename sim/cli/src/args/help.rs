@@ -11,15 +11,12 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Understand a failure", &["replay", "shrink", "why", "confirm"]),
     ("Serve a cluster to your own tests", &["serve", "fault"]),
     ("Use stored results", &["report", "merge", "acls"]),
-    (
-        "Other commands",
-        &["doctor", "schema", "completions", "man", "quirks", "exec"],
-    ),
+    ("Other commands", &["doctor", "schema", "completions", "man", "quirks"]),
 ];
 
 /// The commands that have too many flags for one list.
-const GROUPED: [&str; 11] = [
-    "run", "exec", "serve", "hunt", "drill", "mutate", "capacity", "replay", "shrink", "why", "confirm",
+const GROUPED: [&str; 10] = [
+    "run", "serve", "hunt", "drill", "mutate", "capacity", "replay", "shrink", "why", "confirm",
 ];
 
 /// Each heading with the long names of its flags, in the order in which they are printed.

@@ -30,7 +30,7 @@ pub struct HuntArgs {
     #[arg(long)]
     pub exec: bool,
     /// Start the programs from scratch in every trial, instead of restoring a snapshot of their start-up
-    #[arg(long, visible_alias = "no-images", requires = "exec")]
+    #[arg(long, requires = "exec")]
     pub no_snapshots: bool,
     /// Run the programs in real time. A failure is then rerun several times instead of shrunk
     #[arg(long, requires = "exec")]

@@ -1,16 +1,12 @@
-//! The arguments of `serve`, `exec` and `fault`.
+//! The arguments of `serve` and `fault`.
 
-use core::time::Duration;
-use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use broker_core::config::KafkaVersion;
 use clap::Args;
-use reports::units;
-use sim_runner::sweep::seed::{Seed, SeedRange};
+use sim_runner::sweep::seed::Seed;
 
-use super::SweepArgs;
 use crate::conclusion::StrictArgs;
 use crate::overrides::Overrides;
 
@@ -47,44 +43,6 @@ pub struct ServeArgs {
     pub managed: bool,
     #[command(flatten)]
     pub strict: StrictArgs,
-    #[command(flatten)]
-    pub common: LiveArgs,
-}
-
-/// `trial exec`
-#[derive(Args, Debug)]
-pub struct ExecArgs {
-    /// The scenario file
-    pub file: PathBuf,
-    /// Run the seeds from A up to, but not including, B, each on ports of its own
-    #[arg(long, value_name = "A..B", conflicts_with = "seed")]
-    pub seeds: Option<SeedRange>,
-    /// Number of trials to run at once [default: four per core, or one in virtual time]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
-    pub jobs: Option<u16>,
-    /// Run the programs on the simulated clock, which skips ahead whenever they all wait. The same seed then repeats
-    /// the trial. Needs Linux
-    #[arg(long, conflicts_with_all = ["real_time", "bind", "advertise"])]
-    pub virtual_time: bool,
-    /// Run the programs in real time, even if the file has `time = "virtual"`
-    #[arg(long)]
-    pub real_time: bool,
-    /// In virtual time, spend up to this long on shrinking one trial of each kind of failure
-    #[arg(long, value_name = "TIME", value_parser = units::duration, default_value = "0s")]
-    pub shrink_for: Duration,
-    #[command(flatten)]
-    pub sweep: SweepArgs,
-    #[command(flatten)]
-    pub common: LiveArgs,
-    /// The command to run, with KAFKA_BOOTSTRAP_SERVERS set. The trial ends when the command exits [default: run the
-    /// scenario's `command` or `[[programs]]`]
-    #[arg(last = true, value_name = "COMMAND")]
-    pub command: Vec<OsString>,
-}
-
-/// What `serve` and `exec` share.
-#[derive(Args, Debug)]
-pub struct LiveArgs {
     /// The seed of the cluster and its faults [default: the scenario's first]
     #[arg(long, value_name = "SEED")]
     pub seed: Option<Seed>,

@@ -33,7 +33,7 @@ use crate::overrides::Overrides;
 use diagnose::{ConfirmArgs, ShrinkArgs, WhyArgs};
 use drill::DrillArgs;
 use hunt::HuntArgs;
-use live::{ExecArgs, FaultArgs, ServeArgs};
+use live::{FaultArgs, ServeArgs};
 use mutate::MutateArgs;
 
 /// The scenario's file name when `trial init` is given a folder, or nothing.
@@ -79,7 +79,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "[KIND=]FILE")]
     pub from: Vec<PathBuf>,
     /// The active profiles of Spring and Compose [default: those that the files activate]
-    #[arg(long = "active-profile", visible_alias = "profile")]
+    #[arg(long = "active-profile")]
     #[arg(requires = "from", value_name = "NAME", value_delimiter = ',')]
     pub profile: Vec<String>,
     /// The library of the producers and consumers, unless a client id or a file names another [default: inferred from
@@ -163,8 +163,6 @@ pub enum Verb {
     Hunt(HuntArgs),
     /// Run a cluster in real time that any Kafka client can connect to, until Ctrl-C
     Serve(ServeArgs),
-    /// Like `run --exec`, but for one file, and in real time by default
-    Exec(ExecArgs),
     /// Start or end a fault in a running cluster, or print its state
     Fault(FaultArgs),
     /// Combine the results of a run, drill or hunt that was split with `--shard`

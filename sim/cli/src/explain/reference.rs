@@ -1,7 +1,7 @@
 //! Generates the reference parts of `docs/` from the same tables as `trial explain`, and tests that they are current.
 //! The pages name everything, and leave examples, clauses and the checks of Trial's internals to `explain`.
 //!
-//! `TRIAL_UPDATE_DOCS=1 cargo test -p sim-command reference` rewrites them.
+//! `TRIAL_UPDATE_DOCS=1 cargo test -p sim-cli reference` rewrites them.
 
 use core::fmt::Write as _;
 use std::path::Path;
@@ -16,27 +16,52 @@ use sim_scenario::scenario::keys::sections;
 use sim_scenario::toml_file::keys::{Default, Key, Section, Type};
 
 use super::absent::ABSENT;
+use super::results;
 
 /// Everything below this line of a page is generated.
-const MARKER: &str = "<!-- Generated from here on: TRIAL_UPDATE_DOCS=1 cargo test -p sim-command reference -->\n";
+const MARKER: &str = "<!-- Generated from here on: TRIAL_UPDATE_DOCS=1 cargo test -p sim-cli reference -->\n";
 
 #[test]
 fn the_generated_docs_are_current() {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let pages = [
-        ("scenarios.md", scenario_keys()),
-        ("faults.md", faults()),
-        ("checks.md", checks()),
-        ("limits.md", absent_features()),
+        ("scenarios", scenario_keys()),
+        ("faults", faults()),
+        ("checks", checks()),
+        ("limits", absent_features()),
     ];
     for (name, generated) in pages {
-        let page = fs::read_to_string(docs.join(name)).unwrap();
-        let (written, old) = page.split_once(MARKER).expect("the page has the marker");
-        if env::var_os("TRIAL_UPDATE_DOCS").is_some() {
-            fs::write(docs.join(name), format!("{written}{MARKER}{generated}")).unwrap();
-        } else {
-            assert!(old == generated, "docs/{name} is out of date. {MARKER}");
+        assert_is_current(name, |page| {
+            let (written, _) = page.split_once(MARKER).expect("the page has the marker");
+            format!("{written}{MARKER}{generated}")
+        });
+    }
+    for table in results::tables() {
+        let head = format!("| {} |\n", table.headings.join(" | "));
+        let mut generated = format!("{head}{}|\n", "|---".repeat(table.headings.len()));
+        for row in &table.rows {
+            let _ = writeln!(
+                generated,
+                "| `{}` | {} |",
+                row[0].replace(", ", "`, `"),
+                row[1..].join(" | ")
+            );
         }
+        assert_is_current(table.command, |page| {
+            let (before, rest) = page.split_once(&head).expect("the page has the table");
+            let after = rest.split_inclusive('\n').skip_while(|line| line.starts_with('|'));
+            format!("{before}{generated}{}", String::from_iter(after))
+        });
+    }
+}
+
+/// Compares a page of the manual with what `generate` makes of it, or rewrites the page if asked to.
+fn assert_is_current(name: &str, generate: impl Fn(&str) -> String) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../docs/{name}.md"));
+    let page = fs::read_to_string(&path).unwrap();
+    if env::var_os("TRIAL_UPDATE_DOCS").is_some() {
+        fs::write(path, generate(&page)).unwrap();
+    } else {
+        assert!(page == generate(&page), "docs/{name}.md is out of date. {MARKER}");
     }
 }
 

@@ -1,18 +1,16 @@
-//! `trial run --exec`, `serve` and `exec`: trials with real clients.
+//! `trial run --exec` and `trial serve`: trials with real clients.
 
 pub mod fault;
 mod selection;
 mod serving;
 
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use sim_programs::databases::commands as databases;
 use sim_programs::executors::real_time::{Mode, RealTime, Serving};
 use sim_programs::executors::virtual_time::{Rerun, VirtualTime};
 use sim_programs::gateway::Echo;
-use sim_programs::{portable, programs};
+use sim_programs::portable;
 use sim_runner::load::files::{self, Loaded};
 use sim_runner::sweep::keep::Store;
 use sim_runner::sweep::summary::Notes;
@@ -20,10 +18,10 @@ use sim_runner::trial::outcome::{Guests, Unenforced};
 use sim_scenario::scenario::{Security, Time};
 
 use super::Host;
-use super::args::live::{ExecArgs, LiveArgs, ServeArgs};
+use super::args::live::ServeArgs;
 use super::args::{RunArgs, SweepArgs};
 use super::exit::Exit;
-use super::plan::{PlanError, RunPlan, plan_live, threads};
+use super::plan::{PlanError, RunPlan, plan_serve};
 use super::run::{Run, open};
 use super::signals::{interruption, set_by_signals};
 use super::voice::Voice;
@@ -41,7 +39,7 @@ network = { latency_min = "10us", latency_mean = "10us" }
 hardware = { cpu_per_request = "0s", cpu_per_byte = "0s", fsync = "0s", nic = "100GB/s", disk = "100GB/s" }
 "#;
 
-/// The flags that the three verbs share, besides those of their plan.
+/// The flags that both subcommands share, besides those of their plan.
 struct Options {
     bind: IpAddr,
     advertise: Option<String>,
@@ -49,25 +47,10 @@ struct Options {
     is_verbose: bool,
 }
 
-impl Options {
-    fn of(args: &LiveArgs) -> Options {
-        Options {
-            bind: args.bind,
-            advertise: args.advertise.clone(),
-            json: args.json,
-            is_verbose: args.verbose,
-        }
-    }
-}
-
 /// `trial run --exec`: runs a command or the scenarios' programs against their clusters.
 pub fn run_programs(args: &RunArgs, host: &Host) -> Exit {
     let planned = selection::plan(args, host);
-    // Each scenario has its command and its folder by now.
-    let mode = matches!(planned, Ok((_, Time::Real))).then(|| Mode::Exec {
-        command: &[],
-        directory: PathBuf::from("."),
-    });
+    let mode = matches!(planned, Ok((_, Time::Real))).then_some(Mode::Exec);
     let options = Options {
         bind: args.bind,
         advertise: args.advertise.clone(),
@@ -105,65 +88,25 @@ pub fn serve(args: &ServeArgs, host: &Host) -> Exit {
         ..SweepArgs::default()
     };
     let plan = || {
-        let loaded = detached(loaded?.assigned_for_real_clients(&args.common.overrides.assignments, None)?)?;
+        let mut loaded = loaded?.assigned_for_real_clients(&args.overrides.assignments, None)?;
+        portable::detach(&mut loaded, None).map_err(PlanError::Host)?;
         control_bind.map_err(PlanError::Host)?;
         serving::check_ports(args, loaded.scenario.cluster.all_brokers()).map_err(PlanError::Host)?;
-        plan_live(loaded, &args.common, &sweep, None, host.seed_variable.as_deref())
+        plan_serve(loaded, args, &sweep, host.seed_variable.as_deref())
     };
-    run(plan(), Some(mode), &Options::of(&args.common), &sweep, host)
-}
-
-/// `trial exec`, which takes one file, and defaults to one seed in real time.
-pub fn exec(args: &ExecArgs, host: &Host) -> Exit {
-    let plan = |jobs_per_core: usize, loaded: Loaded| {
-        let (jobs, variable) = (
-            args.jobs.map_or_else(|| threads(None) * jobs_per_core, usize::from),
-            host.seed_variable.as_deref(),
-        );
-        let plan = plan_live(loaded, &args.common, &args.sweep, args.seeds.as_ref(), variable)?;
-        Ok(RunPlan {
-            jobs,
-            shrink_for: args.shrink_for,
-            ..plan
-        })
+    let options = Options {
+        bind: args.bind,
+        advertise: args.advertise.clone(),
+        json: args.json,
+        is_verbose: args.verbose,
     };
-    let assignments = &args.common.overrides.assignments;
-    let time = programs::time_of(&args.file, assignments);
-    if args.virtual_time || time == Some(Time::Virtual) && !args.real_time {
-        let plan = programs::load_virtual(&args.file, &args.command, assignments)
-            .map_err(PlanError::from)
-            .and_then(|loaded| plan(1, loaded));
-        return run(plan, None, &Options::of(&args.common), &args.sweep, host);
-    }
-    // Its kept scenario must not claim that a seed repeats it.
-    let loaded = programs::read(&args.file, time.map(|_| Time::Real), assignments).map_err(PlanError::from);
-    let plan = loaded.and_then(detached).and_then(|loaded| match &loaded.scenario {
-        scenario if args.command.is_empty() && scenario.programs.is_empty() && scenario.command.is_none() => {
-            Err(sim_programs::LoadError::NothingToExec.into())
-        }
-        scenario => {
-            sim_programs::containers::check_support(scenario, Time::Real).map_err(PlanError::Host)?;
-            databases::prepare(scenario, &programs::base(&args.file)).map_err(PlanError::Host)?;
-            drop(databases::reserve_ports(scenario).map_err(PlanError::Host)?);
-            plan(REAL_TIME_JOBS_PER_CORE, loaded)
-        }
-    });
-    let mode = Mode::Exec {
-        command: &args.command,
-        directory: programs::base(&args.file),
-    };
-    run(plan, Some(mode), &Options::of(&args.common), &args.sweep, host)
-}
-
-fn detached(mut loaded: Loaded) -> Result<Loaded, PlanError> {
-    portable::detach(&mut loaded, None).map_err(PlanError::Host)?;
-    Ok(loaded)
+    run(plan(), Some(mode), &options, &sweep, host)
 }
 
 /// Runs the plan in real time in the given mode, and in virtual time without one.
 fn run(
     plan: Result<RunPlan, PlanError>,
-    mode: Option<Mode<'_>>,
+    mode: Option<Mode>,
     options: &Options,
     sweep: &SweepArgs,
     host: &Host,
@@ -233,7 +176,7 @@ fn run(
 }
 
 /// Says what should be known before waiting for a trial.
-fn warn(loaded: &Loaded, mode: Option<&Mode<'_>>, bind: IpAddr, voice: &mut Voice) {
+fn warn(loaded: &Loaded, mode: Option<&Mode>, bind: IpAddr, voice: &mut Voice) {
     if matches!(mode, Some(Mode::Serve(_))) && !loaded.scenario.programs.is_empty() {
         voice.report("warning: the scenario's programs are not started; `trial run --exec` runs them");
     }

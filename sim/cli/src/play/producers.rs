@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use sim_scenario::scenario::{Backpressure, KeyStrategy, Keys, RecordKeys, Scenario};
 use sim_scenario::toml_file::interpret::{Meaning, interpret};
 use sim_scenario::toml_file::kafka_keys::Kind;
+use sim_scenario::toml_file::libraries::edits::{set_acks, set_idempotence, set_retries};
 use sim_scenario::toml_file::libraries::{self, title, with_defaults};
 
 use super::panel::{Panel, in_order};
@@ -93,7 +94,7 @@ pub(super) fn add(panel: &mut Panel, scenario: &Scenario, index: usize, stated: 
             }
         }
         if let Some(id) = config.transactional_id.take() {
-            make_idempotent(&mut defaults);
+            set_idempotence(&mut defaults, true);
             defaults.transactional_id = Some(id);
             // librdkafka refuses a send that could outlast its transaction.
             if library == Library::Librdkafka {
@@ -248,34 +249,6 @@ fn keys(panel: &mut Panel, current: &RecordKeys, index: usize) {
         "values",
         KeyStrategy::Compound,
     );
-}
-
-fn set_acks(config: &mut ProducerConfig, acks: AcksSetting) {
-    config.acks = acks;
-    config.enable_idempotence &= acks == AcksSetting::All;
-}
-
-fn set_retries(config: &mut ProducerConfig, retries: u32) {
-    config.retries = retries;
-    config.enable_idempotence &= retries > 0;
-}
-
-fn set_idempotence(config: &mut ProducerConfig, is_on: bool) {
-    config.enable_idempotence = false;
-    if is_on {
-        make_idempotent(config);
-    }
-}
-
-fn make_idempotent(config: &mut ProducerConfig) {
-    // sarama allows an idempotent producer only one request in flight.
-    let most = if config.trial_client == Library::Sarama { 1 } else { 5 };
-    config.enable_idempotence = true;
-    config.acks = AcksSetting::All;
-    config.max_in_flight_requests_per_connection = config.max_in_flight_requests_per_connection.min(most);
-    if config.retries == 0 {
-        config.retries = ProducerConfig::default().retries;
-    }
 }
 
 /// Changes a producer only as its library's settings can.

@@ -14,7 +14,6 @@ mod topics;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::env;
 
 use sim_import::compose::{Found, Member, Project, Role, STAND_IN, Variables, shell_variables};
 use sim_import::{Message, Options, Source, Stack, distinct};
@@ -238,8 +237,7 @@ fn mail_server(program: &Program, variables: &Variables) -> Stub {
 }
 
 fn is_installed(tool: &str) -> bool {
-    let path = env::var_os("PATH").unwrap_or_default();
-    env::split_paths(&path).any(|folder| folder.join(tool).is_file())
+    which::which(tool).is_ok()
 }
 
 /// Gives programs their names in `links`, and starts them after the databases that they name.

@@ -155,8 +155,6 @@ impl<'a> Known<'a> {
             grades.insert((&*suspect.setting, suspect.owner.as_deref()), suspect.grade);
         }
         if grades.is_empty() {
-            let causes = cell.causes.iter().filter(|cause| cause.of.is_none());
-            grades.extend(causes.map(|cause| ((identity(cause), None), released_grade(cause))));
             grades.extend(
                 cell.suspects
                     .iter()
@@ -260,21 +258,11 @@ impl Cell {
 }
 
 /// The setting without its owner, unless that is an internal topic, which has no cell of its own.
-fn identity(cause: &Cause) -> &str {
+pub(crate) fn identity(cause: &Cause) -> &str {
     match cause.setting.rsplit_once(": ") {
         Some((owner, setting)) if !owner.starts_with("__") => setting,
         _ => &cause.setting,
     }
-}
-
-/// The grade of a cause that has none stored. Older files have it only in these two wordings.
-fn released_grade(cause: &Cause) -> u64 {
-    if cause.text == "acks=1" {
-        return 1;
-    }
-    let timeout = cause.text.strip_prefix("the failover waits for ");
-    let value = timeout.and_then(|stated| stated.split_once('=')?.1.parse().ok());
-    value.unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

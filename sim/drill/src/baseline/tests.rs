@@ -34,7 +34,7 @@ fn a_shorter_timeout_passes_and_a_longer_one_fails_also_against_a_released_file(
         assert!(!is_worse(crash(&[Harm::SlowFailover], &[timeout(120)]), &baseline));
         assert!(is_worse(crash(&[Harm::SlowFailover], &[timeout(241)]), &baseline));
         baseline.rows[0].cells[0].suspects.clear();
-        baseline.rows[0].cells[0].weaknesses.clear();
+        baseline = released(baseline);
     }
 }
 
@@ -108,6 +108,7 @@ fn released(mut results: Results) -> Results {
     for cell in &mut results.rows[0].cells {
         cell.weaknesses.clear();
     }
+    crate::migration::migrate(&mut results);
     results
 }
 

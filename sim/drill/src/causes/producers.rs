@@ -2,6 +2,7 @@
 
 use broker_core::config::{AcksSetting, Behaviour, Library, Limit, Partitioner, ProducerConfig};
 use reports::account::{Cause, Count};
+use sim_scenario::toml_file::libraries::edits::set_idempotence;
 use sim_scenario::toml_file::libraries::title;
 
 use super::CauseSearch;
@@ -316,21 +317,13 @@ fn idempotence(config: &ProducerConfig) -> Option<Reconfiguration<ProducerConfig
     if !has_idempotence(config.trial_client) {
         return None;
     }
-    let java = ProducerConfig::default();
-    let own_retries = clients::defaults(config).retries;
-    let retries = if own_retries > 0 { own_retries } else { java.retries };
-    [java.max_in_flight_requests_per_connection, 1]
-        .into_iter()
-        .find_map(|most| {
-            Reconfiguration::of(config, move |config| {
-                config.acks = AcksSetting::All;
-                config.enable_idempotence = true;
-                config.max_in_flight_requests_per_connection = config.max_in_flight_requests_per_connection.min(most);
-                if config.retries == 0 {
-                    config.retries = retries;
-                }
-            })
-        })
+    let default_retries = clients::defaults(config).retries;
+    Reconfiguration::of(config, move |config| {
+        if config.retries == 0 {
+            config.retries = default_retries;
+        }
+        set_idempotence(config, true);
+    })
 }
 
 /// How many retries it takes until their backoffs add up to `total_ms`.

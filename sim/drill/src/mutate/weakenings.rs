@@ -6,6 +6,7 @@ use broker_core::config::{
 use sim_scenario::faults::Target;
 use sim_scenario::scenario::{CommitMode, Keys, Scenario, Topic, WorkerGroup, WorkerProgram};
 use sim_scenario::toml_file::libraries;
+use sim_scenario::toml_file::libraries::edits::{set_acks, set_retries};
 
 use super::event::Event::{self, AddedPartitions, Failure, ReadersDown, StaleReplicaLeft, TwoStopped};
 use crate::clients::ClientConfig;
@@ -52,7 +53,7 @@ pub(super) const ALL: [Weakening; 19] = [
         edits: |scenario| {
             writers(scenario, &["acks", "enable.idempotence"], |config| {
                 if config.acks == AcksSetting::All {
-                    (config.acks, config.enable_idempotence) = (AcksSetting::Leader, false);
+                    set_acks(config, AcksSetting::Leader);
                 }
             })
         },
@@ -63,7 +64,7 @@ pub(super) const ALL: [Weakening; 19] = [
         edits: |scenario| {
             writers(scenario, &["retries", "enable.idempotence"], |config| {
                 if config.retries > 0 {
-                    (config.retries, config.enable_idempotence) = (0, false);
+                    set_retries(config, 0);
                 }
             })
         },

@@ -175,13 +175,9 @@ impl<'a> Weakness<'a> {
             sentences.extend(advice);
             return sentences;
         }
-        // Older files do not mark such cells, and every cell of theirs was in its row's rerun.
-        let is_uncured = |row: &Row, cell: &Cell| {
-            cell.is_uncured || (cell.suspects.is_empty() && cell.cured.is_none() && row.cured_folder.is_some())
-        };
         let cured = self.cells.iter().filter(|(_, _, cause)| cause.cure.is_some());
         let cured = BTreeSet::from_iter(cured.map(|(row, ..)| row.number));
-        let uncured = self.cells.iter().filter(|(row, cell, _)| is_uncured(row, cell));
+        let uncured = self.cells.iter().filter(|(_, cell, _)| cell.is_uncured);
         let (partly_cured, uncured): (Vec<&Row>, _) = uncured
             .map(|(row, ..)| *row)
             .partition(|row| cured.contains(&row.number));

@@ -133,7 +133,6 @@ impl Symptom {
                 let Measured { what, unit, .. } = &before.measures[index];
                 figure(what, unit, &|outcome| outcome.measures.get(index)?.value)
             }
-            _ => return Vec::new(),
         }];
         let has_grown = |figure: &Figure, least: f64| {
             let (before, after) = (figure.before.unwrap_or(0.0), figure.after.unwrap_or(0.0));

@@ -10,6 +10,7 @@ macro_rules! clauses {
     ($($variant:ident = $name:literal, [$($check:ident),*]: $sentence:literal;)*) => {
         /// A condition under which Kafka allows what a check found.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+        #[non_exhaustive]
         pub enum Clause { $(#[doc = $sentence] $variant,)* }
 
         impl Clause {

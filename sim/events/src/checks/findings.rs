@@ -76,15 +76,6 @@ impl Findings {
         });
     }
 
-    /// Adds a finding that counts as one and is no earlier than those before it. `describe` runs only if it is kept.
-    pub fn add_with(&mut self, check: Check, ruling: Ruling, describe: impl FnOnce(Check, Ruling) -> Finding) {
-        let last = At {
-            step: u64::MAX,
-            ..At::default()
-        };
-        self.report(check, ruling, last, Count::ONE, describe);
-    }
-
     /// Adds a finding about something that happened at `at`, unless it counts nothing new. `describe` runs only if the
     /// finding is kept: there may be thousands.
     pub fn report(

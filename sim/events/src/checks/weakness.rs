@@ -11,6 +11,7 @@ macro_rules! weaknesses {
         /// A finding that it explains says so. The finding is still a violation, unless a [clause](Weakness::clause)
         /// covers it or the scenario's `allow` names the weakness.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
+        #[non_exhaustive]
         pub enum Weakness { $(#[doc = $cause] $variant,)* }
 
         impl Weakness {

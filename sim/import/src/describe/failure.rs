@@ -1,6 +1,8 @@
 //! Recognises what a failed command leaves in place of its output, and names the cause without quoting it.
 
-use super::line::{Line, lines, without_colours};
+use reports::escape::without_styles;
+
+use super::line::{Line, lines};
 use crate::message::Message;
 
 const REACH: &str = "check `--bootstrap-server`, and give TLS and SASL settings with `--command-config`";
@@ -67,7 +69,7 @@ const CAUSES: [(&[&str], &str, &str); 7] = [
 
 /// The error for a text that has a failure in place of an output.
 pub(crate) fn failure(path: &str, text: &str) -> Option<Message> {
-    let text = without_colours(text);
+    let text = without_styles(text);
     let first = lines(path, &text).find(|line| line.is_failure() || is_diagnostic(*line))?;
     Some(explain(first, &text))
 }

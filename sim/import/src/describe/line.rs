@@ -16,16 +16,6 @@ pub(super) struct Line<'a> {
     pub text: &'a str,
 }
 
-pub(super) fn without_colours(text: &str) -> String {
-    let mut parts = text.split("\x1b[");
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let rest = part.trim_start_matches(|letter| matches!(letter, '0'..='9' | ';' | '?'));
-        plain += rest.strip_prefix(char::is_alphabetic).unwrap_or(rest);
-    }
-    plain
-}
-
 /// The lines that are neither blank nor comments.
 pub(super) fn lines<'a>(path: &'a str, text: &'a str) -> impl Iterator<Item = Line<'a>> {
     // Concatenated files have a byte order mark in the middle.

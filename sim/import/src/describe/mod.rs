@@ -20,17 +20,18 @@ mod settings;
 mod throttles;
 mod topics;
 
+use reports::escape::without_styles;
 use reports::numbers::counted;
 
 use crate::message::Message;
 use crate::source::{Found, Source};
 use description::Description;
 pub(crate) use failure::failure;
-use line::{Line, lines, without_colours};
+use line::{Line, lines};
 
 /// The text without a terminal's colours, if it has output of one of the tools.
 pub(crate) fn output(text: &str) -> Option<String> {
-    let text = without_colours(text);
+    let text = without_styles(text);
     let is_output = lines("", &text).any(|line| {
         topics::is_output(line) || groups::is_header(line) || configs::is_output(line) || log_dirs::is_output(line)
     });

@@ -63,7 +63,7 @@ pub(super) fn environment(
         found.leave_out(
             &first.path,
             "an active profile",
-            "its name is a placeholder; give it with `--profile`",
+            "its name is a placeholder; give it with `--active-profile`",
         );
     }
     for profile in &active {
@@ -80,7 +80,7 @@ pub(super) fn environment(
         found.misread.push(Message::new(
             &first.path,
             "no document or file has the active profiles",
-            "check the name after `--profile`",
+            "check the name after `--active-profile`",
         ));
     }
     let from = if read.len() > 1 {
@@ -102,7 +102,7 @@ pub(super) fn environment(
             found.leave_out(
                 &skipped.properties[0].location(),
                 &what,
-                "its profile is not active; `--profile` selects it",
+                "its profile is not active; `--active-profile` selects it",
             );
         }
     }

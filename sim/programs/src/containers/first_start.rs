@@ -10,6 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use reports::escape::terminal;
 use sim_runner::sweep::identity;
 use sim_scenario::scenario::{ProgramGroup, Ready, VolumeSource};
+use walkdir::{DirEntry, WalkDir};
 
 use super::{launch, store};
 use crate::gateway::virtual_time::FirstStart;
@@ -107,23 +108,10 @@ fn explain(cause: &io::Error, log: &Path) -> io::Error {
 
 /// The files in a group's bind mounts, which is where init scripts come from.
 pub(super) fn mounted_files(group: &ProgramGroup, directory: &Path) -> BTreeSet<PathBuf> {
-    let mut pending = Vec::from_iter(group.volumes.iter().filter_map(|volume| match &volume.source {
+    let mounts = group.volumes.iter().filter_map(|volume| match &volume.source {
         VolumeSource::Bind(path) => directory.join(path).canonicalize().ok(),
         _ => None,
-    }));
-    let mut files = BTreeSet::new();
-    while let Some(path) = pending.pop() {
-        if path.is_file() {
-            files.insert(path);
-        } else if !path.is_symlink() {
-            pending.extend(
-                fs::read_dir(path)
-                    .into_iter()
-                    .flatten()
-                    .flatten()
-                    .map(|item| item.path()),
-            );
-        }
-    }
-    files
+    });
+    let entries = mounts.flat_map(WalkDir::new).flatten();
+    entries.map(DirEntry::into_path).filter(|path| path.is_file()).collect()
 }

@@ -1,20 +1,9 @@
 //! Binary values as the text in which ids are searched.
 
-use std::fmt::Write as _;
-
 use serde_json::Value;
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
 pub(crate) fn uuid(bytes: &[u8]) -> String {
-    [0..4, 4..6, 6..8, 8..10, 10..16]
-        .map(|group| hex(&bytes[group]))
-        .join("-")
+    uuid::Uuid::from_slice(bytes).expect("a UUID has 16 bytes").to_string()
 }
 
 /// Whether bytes have the length, a version and the variant of a UUID.

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use indicatif::HumanBytes;
+use walkdir::WalkDir;
 
 use crate::images::digest;
 use crate::images::error::Error;
@@ -149,18 +150,12 @@ fn remove(folder: &Path) -> io::Result<()> {
 fn size_of_tree(top: &Path) -> io::Result<u64> {
     const BLOCK: u64 = 4096;
     let mut size = 0;
-    let mut pending = vec![top.to_owned()];
-    while let Some(folder) = pending.pop() {
-        for item in fs::read_dir(folder)? {
-            let item = item?;
-            let metadata = item.metadata()?;
-            if metadata.is_dir() {
-                size += BLOCK;
-                pending.push(item.path());
-            } else {
-                size += metadata.len().next_multiple_of(BLOCK) / metadata.nlink().max(1);
-            }
-        }
+    for entry in WalkDir::new(top).min_depth(1) {
+        let metadata = entry?.path().symlink_metadata()?;
+        size += match metadata.is_dir() {
+            true => BLOCK,
+            false => metadata.len().next_multiple_of(BLOCK) / metadata.nlink().max(1),
+        };
     }
     Ok(size)
 }

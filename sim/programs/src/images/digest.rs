@@ -2,17 +2,13 @@
 
 use std::io::{self, Read};
 
-use ring::digest::{Context, Digest, SHA256};
+use ring::digest::{Context, SHA256};
 
 pub(crate) const PREFIX: &str = "sha256:";
 
 /// In hexadecimal digits.
 pub(crate) fn of(bytes: &[u8]) -> String {
-    hex(ring::digest::digest(&SHA256, bytes))
-}
-
-fn hex(digest: Digest) -> String {
-    Vec::from_iter(digest.as_ref().iter().map(|byte| format!("{byte:02x}"))).concat()
+    hex::encode(ring::digest::digest(&SHA256, bytes))
 }
 
 /// The digits of a well-formed digest, which are safe in a path.
@@ -34,7 +30,7 @@ impl<R> Hashing<R> {
     }
 
     pub fn finish(self) -> String {
-        hex(self.context.finish())
+        hex::encode(self.context.finish())
     }
 }
 

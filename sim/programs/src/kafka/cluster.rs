@@ -10,6 +10,7 @@ use broker_core::broker::Roles;
 use broker_core::config::{BrokerConfig, ConfigChange, KafkaVersion};
 use broker_core::trace::TopicCreated;
 use broker_core::types::{NodeId, TopicName};
+use sim_runner::sweep::keep::copy_files;
 use sim_scenario::scenario::Scenario;
 use sim_world::world;
 
@@ -197,7 +198,7 @@ impl Cluster {
         if directory.exists() {
             fs::remove_dir_all(&directory)?;
         }
-        copy_folder(&self.formatted, &directory)?;
+        copy_files(&self.formatted, &directory)?;
         // The node draws its own `directory.id`.
         let identity = format!("version=1\ncluster.id={CLUSTER_ID}\nnode.id={}\n", node.id);
         fs::write(directory.join("meta.properties"), identity)?;
@@ -249,18 +250,4 @@ fn identity(id: NodeId, roles: Roles, advertised_port: u16) -> Vec<(&'static str
             "CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT".to_owned(),
         ),
     ]
-}
-
-fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let target = to.join(entry.file_name());
-        if entry.file_type()?.is_dir() {
-            copy_folder(&entry.path(), &target)?;
-        } else {
-            fs::copy(entry.path(), target)?;
-        }
-    }
-    Ok(())
 }

@@ -15,6 +15,6 @@ mod users;
 pub use entropy::Entropy;
 pub use realm::{Files, Realm};
 pub use reports::secrets::Redactor;
-pub use sasl::{Answer, Route, Sasl, without_credentials};
+pub use sasl::{Route, Sasl, without_credentials};
 pub use tls::Tls;
 pub use users::{Failure, Session};

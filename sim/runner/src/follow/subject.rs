@@ -99,7 +99,7 @@ impl Subject {
     ) -> Result<Subject, FollowError> {
         let names = match scenario.admits_real_clients() {
             true => world::external::names(scenario),
-            false => world::names_with(scenario, programs),
+            false => world::names(scenario, programs),
         };
         let nodes: Vec<String> = names.into_values().collect();
         if nodes.iter().any(|node| node == without_client(name)) {

@@ -8,7 +8,7 @@ use tracing::subscriber::{NoSubscriber, with_default};
 
 use super::own::Trial;
 use crate::follow::{FollowError, Followed, Moment, Window, journey_lines, with_trace};
-use crate::trial::{Wanted, follow_with, on_fresh_thread};
+use crate::trial::{Wanted, on_fresh_thread};
 
 const FOLLOW: &str = "TRIAL_FOLLOW";
 const SINCE: &str = "TRIAL_SINCE";
@@ -59,7 +59,7 @@ impl Following {
                 with_trace(self.window, subject, print, || trial.run_seed(scenario, seed, wanted));
             }
             Followed::Records(selector) => {
-                let follow = || follow_with(scenario, &trial.programs, seed, selector, None);
+                let follow = || crate::trial::follow(scenario, &trial.programs, seed, selector, None);
                 // The judged run reports a panic.
                 if let Ok(stations) = on_fresh_thread(|| panics::catch(follow)) {
                     let end = self.window.until.map(|until| until.to_string());

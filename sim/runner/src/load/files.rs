@@ -1,7 +1,7 @@
 //! Finds and reads scenario files, including the built-in ones ([`shipped`]).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, FileType};
+use std::fs::{self};
 use std::path::{Component, Path, PathBuf};
 
 use sim_scenario::scenario::parse::{Parsed, parse_sources};
@@ -10,6 +10,7 @@ use sim_scenario::toml_file::assignment::Assignment;
 use sim_scenario::toml_file::error::ScenarioError;
 use sim_scenario::toml_file::reader::Marks;
 use sim_scenario::toml_file::sources::Sources;
+use walkdir::{DirEntry, WalkDir};
 
 use super::include::{with_assignments, with_included};
 use super::samples::with_samples;
@@ -253,22 +254,19 @@ fn for_real_clients(found: &Found, sources: Sources, time: Option<Time>) -> Resu
 /// Collects the `.toml` files below a folder. Hidden ones are left out, and so are subfolders with a [`ON_REQUEST`] file.
 /// Links to folders are not followed: they may form cycles.
 fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), ScenarioError> {
-    let entries = fs::read_dir(folder).map_err(|error| unreadable(folder, &error))?;
-    let mut found: Vec<(PathBuf, FileType)> = Vec::new();
-    for entry in entries {
-        let entry = entry.map_err(|error| unreadable(folder, &error))?;
-        let kind = entry.file_type().map_err(|error| unreadable(&entry.path(), &error))?;
-        if !entry.file_name().to_string_lossy().starts_with('.') && entry.file_name() != super::known::FILE {
-            found.push((entry.path(), kind));
-        }
-    }
-    found.sort_by(|(a, _), (b, _)| a.cmp(b));
-    for (path, kind) in found {
-        if kind.is_dir() {
-            if !path.join(ON_REQUEST).exists() {
-                walk(&path, files)?;
-            }
-        } else if path.extension().is_some_and(|ending| ending == "toml") && !path.is_dir() {
+    let is_wanted = |entry: &DirEntry| {
+        let name = entry.file_name();
+        let is_on_request = entry.file_type().is_dir() && entry.path().join(ON_REQUEST).exists();
+        !name.to_string_lossy().starts_with('.') && name != super::known::FILE && !is_on_request
+    };
+    let entries = WalkDir::new(folder).min_depth(1).sort_by_file_name();
+    for entry in entries.into_iter().filter_entry(is_wanted) {
+        let failed = |error: walkdir::Error| {
+            let cause = error.io_error().expect("only following links causes other errors");
+            unreadable(error.path().unwrap_or(folder), cause)
+        };
+        let path = entry.map_err(failed)?.into_path();
+        if path.extension().is_some_and(|extension| extension == "toml") && !path.is_dir() {
             files.push(path);
         }
     }

@@ -321,7 +321,8 @@ pub fn copy_trial(kept: &Path, folder: &Path) -> Result<(), KeepError> {
     )
 }
 
-fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+/// Copies the regular files and folders below `from`.
+pub fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;

@@ -11,7 +11,6 @@ pub mod engine;
 pub mod executor;
 pub mod failures;
 pub mod identity;
-mod judge;
 pub mod keep;
 pub mod pool;
 pub mod seed;
@@ -19,5 +18,3 @@ pub mod story;
 pub mod summary;
 pub mod tally;
 pub mod wall;
-
-pub use judge::{Came, Ruled, judge};

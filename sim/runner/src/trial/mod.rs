@@ -94,18 +94,8 @@ pub fn run(scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> Outcome {
     on_fresh_thread(|| run_planned(scenario, Own::NONE, seed, nemesis::plan(scenario, seed), wanted))
 }
 
-/// Runs one trial, and follows single records through it, up to where its gauge cuts it off.
+/// Runs one trial, and follows single records through it until `gauge` stops it.
 pub fn follow(
-    scenario: &Scenario,
-    seed: u64,
-    selector: RecordSelector,
-    gauge: &Gauge,
-) -> Result<Vec<Station>, NoSuchRecord> {
-    follow_with(scenario, &[], seed, selector, Some(gauge))
-}
-
-/// The same, with a user's programs.
-pub(crate) fn follow_with(
     scenario: &Scenario,
     programs: &[OwnProgram],
     seed: u64,
@@ -117,7 +107,7 @@ pub(crate) fn follow_with(
         gauge,
         ..Wanted::default()
     };
-    let (own, names) = (Own { programs, checks: None }, world::names_with(scenario, programs));
+    let (own, names) = (Own { programs, checks: None }, world::names(scenario, programs));
     let observers = FanOut {
         journey: Some(Journey::new(selector, names.clone())),
         ..observers(scenario, own, names, wanted)
@@ -190,7 +180,7 @@ fn run_attending(
     wanted: Wanted<'_>,
     moments: &[At],
 ) -> (Outcome, bool) {
-    let names = world::names_with(scenario, own.programs);
+    let names = world::names(scenario, own.programs);
     let mut observers = observers(scenario, own, names.clone(), wanted);
     // A trace and a user's code would notice a second run.
     let can_repeat = !wanted.trace && own.programs.is_empty() && own.checks.is_none();
@@ -585,9 +575,9 @@ fn simulate(
     let readable: Vec<PathBuf> = programs.iter().flat_map(|program| program.readable.clone()).collect();
     let _guard = Guard::new(&readable);
     if !scenario.is_judged_from_wire() {
-        return world::run_with(setup, programs, observers);
+        return world::run(setup, programs, observers);
     }
-    let (report, observers) = world::run_with(
+    let (report, observers) = world::run(
         setup,
         programs,
         FromWire::new(observers, scenario.cluster.first_client()),

@@ -2,9 +2,7 @@
 
 use core::time::Duration;
 
-use broker_core::config::{
-    BrokerConfig, ConfigChange, DynamicKey, TopicConfig, TopicSettings, change_broker_configs_in,
-};
+use broker_core::config::{BrokerConfig, ConfigChange, DynamicKey, TopicConfig, TopicSettings, change_broker_configs};
 use broker_core::types::NodeId;
 
 use super::kind_keys::{kind, weight};
@@ -179,7 +177,7 @@ impl FaultKind for AlterConfig {
         let mut found = Objection::of("alter_config.topic", scenario.partition_exists(&self.topic, 0));
         let defaults = TopicConfig::default();
         let changes = changes(&self.config);
-        let changed = TopicSettings::new(defaults.clone()).changed_in(scenario.version, &changes, &defaults);
+        let changed = TopicSettings::new(defaults.clone()).changed(scenario.version, &changes, &defaults);
         if let Err(why) = changed {
             found.push(refused("alter_config.config", &why));
         }
@@ -275,7 +273,7 @@ impl FaultKind for AlterBrokerConfig {
         let keys = set.chain(deleted.map(|key| ("alter_config.delete".to_owned(), key)));
         found.extend(keys.filter_map(|(path, key)| self.objection(&path, key, scenario)));
         if found.is_empty()
-            && let Err(why) = change_broker_configs_in(
+            && let Err(why) = change_broker_configs(
                 scenario.version,
                 self.broker.map(NodeId),
                 Vec::new(),

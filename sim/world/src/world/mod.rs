@@ -163,29 +163,19 @@ pub struct FiredFault {
     pub targets: Vec<NodeId>,
 }
 
-/// Runs one trial: everything from the start of the processes to the end.
+/// Runs one trial, with a user's programs in addition to those of the scenario.
 ///
 /// # Panics
-/// When a machine or a program panics, which is a defect of theirs.
-pub fn run<O: Observer>(setup: Setup<'_>, observer: O) -> (Report, O) {
-    run_with(setup, &[], observer)
-}
-
-/// The same, with programs of a user besides those of the scenario.
-pub fn run_with<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer: O) -> (Report, O) {
+/// If a state machine or a program panics.
+pub fn run<O: Observer>(setup: Setup<'_>, own: &[OwnProgram], mut observer: O) -> (Report, O) {
     let cast = cast(setup.scenario, own);
     let node_factory = brokers(setup.scenario);
     (engine::run(setup, cast, node_factory, None, &mut observer), observer)
 }
 
-/// What people call each node of `scenario`: `broker 1`, `controller 1`, `<group>/<number>`; further clients of one
-/// program have its name with a word more.
-pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
-    names_with(scenario, &[])
-}
-
-/// The same, with the programs of a user.
-pub fn names_with(scenario: &Scenario, own: &[OwnProgram]) -> SortedMap<NodeId, String> {
+/// The display name of each node: `broker 1`, `controller 1` or `<group>/<number>`. Further clients of a program have
+/// its name with a suffix.
+pub fn names(scenario: &Scenario, own: &[OwnProgram]) -> SortedMap<NodeId, String> {
     let servers = servers(&scenario.cluster)
         .into_iter()
         .map(|(id, _)| (id, server_name(&scenario.cluster, id)));

@@ -10,7 +10,7 @@ import (
 
 // cluster is a `trial serve` that lives as long as one test.
 type cluster struct {
-	// Environment has the variables that `trial exec` gives a program.
+	// Environment has the variables that `trial run --exec` gives a program.
 	Environment map[string]string
 	t           *testing.T
 }

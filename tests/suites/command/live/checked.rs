@@ -33,7 +33,7 @@ fn assert_in_summaries(place: &Place, folder: &str, sentence: &str) {
 /// Runs the billing scenario. `sentence` gets the number of its orders.
 fn assert_everywhere(place: &Place, sentence: fn(u64) -> String) {
     let said = place
-        .real("exec billing.toml --virtual-time --profile ci --out out --json")
+        .real("run billing.toml --exec --profile ci --out out --json")
         .ended(0);
     let sentence = sentence(orders(place, "out/billing/0"));
     assert!(said.err.contains(&format!("pass\n{sentence}\n")), "{}", said.err);
@@ -64,9 +64,7 @@ fn a_merge_adds_up_what_was_compared(place: &Place) {
     edited(place, "correct", &[]);
     for seed in 0..2 {
         place
-            .real(&format!(
-                "exec billing.toml --virtual-time --seed {seed} --out part{seed}"
-            ))
+            .real(&format!("run billing.toml --exec --seed {seed} --out part{seed}"))
             .ended(0);
     }
     let total = orders(place, "part0/billing/0") + orders(place, "part1/billing/1");

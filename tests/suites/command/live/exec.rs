@@ -1,4 +1,4 @@
-//! `trial exec`: commands, programs and pipelines.
+//! `trial run --exec --real-time`: commands, programs and pipelines.
 
 use std::fs;
 use std::process::Stdio;
@@ -44,7 +44,9 @@ fn signature(said: &Said) -> String {
 
 fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
     place.write("long.toml", "duration = \"1h\"");
-    let exec = |script: &str| Said::by(real(place, "exec long.toml --out out --verbose -- sh -c").arg(script));
+    let exec = |script: &str| {
+        Said::by(real(place, "run long.toml --exec --real-time --out out --verbose -- sh -c").arg(script))
+    };
     let said = exec("echo to $KAFKA_BOOTSTRAP_SERVERS; echo oops >&2").ended(0);
     assert!(
         said.out.starts_with("to 127.0.0.1:") && said.out.contains("not checked"),
@@ -57,16 +59,20 @@ fn the_run_ends_with_its_command_and_keeps_its_output(place: &Place) {
     let said = exec("echo no such order >&2; exit 3").ended(1);
     assert!(said.out.contains("the command printed: no such order"), "{}", said.out);
     assert!(said.out.contains("the command exited with code 3"), "{}", said.out);
-    let said = place.real("exec long.toml --out out -- ./missing").ended(1);
+    let said = place
+        .real("run long.toml --exec --real-time --out out -- ./missing")
+        .ended(1);
     assert!(said.out.contains("could not start"), "{}", said.out);
-    place.real("exec long.toml --out out").ended(64);
+    place.real("run long.toml --exec --real-time --out out").ended(64);
 }
 
 fn a_correct_pipeline_passes_across_a_kill_and_a_pause(place: &Place) {
     place.draw_plots();
     let faults = r#"faults = [{ at = "3s", pause = "client billing/1", for = "300ms" }, { at = "4s", kill = "client billing/1", for = "300ms" }]"#;
     billing(place, "correct", "at-least-once", faults);
-    let said = place.real("exec billing.toml --out out --json").ended(0);
+    let said = place
+        .real("run billing.toml --exec --real-time --out out --json")
+        .ended(0);
     assert!(said.err.contains("2 of 2 faults took effect"), "{}", said.err);
     let log = fs::read_to_string(place.0.join("out/billing/0/billing-1.log")).unwrap();
     assert!(
@@ -88,7 +94,9 @@ fn a_pipeline_is_held_to_its_guarantee(place: &Place) {
         ("repeats", "at-least-once", 0, "duplicate-output"),
     ] {
         billing(place, mode, guarantee, "");
-        let said = place.real("exec billing.toml --out out --json").ended(exit);
+        let said = place
+            .real("run billing.toml --exec --real-time --out out --json")
+            .ended(exit);
         assert!(
             said.err.contains(check) && said.err.contains("offset 3 of orders/0"),
             "{mode}, {guarantee}: {}",
@@ -103,7 +111,9 @@ fn a_pipeline_is_held_to_its_guarantee(place: &Place) {
 
 fn a_program_that_hangs_is_a_stall(place: &Place) {
     billing(place, "hangs", "at-least-once", "");
-    let said = place.real("exec billing.toml --out out --json").ended(1);
+    let said = place
+        .real("run billing.toml --exec --real-time --out out --json")
+        .ended(1);
     assert!(signature(&said).starts_with("stalled-consumer"), "{}", said.err);
     // Allowing the stall does not pass a pipeline whose inputs were never judged.
     let said = place.real("replay out/billing/0 --allow stalled-consumer").ended(2);
@@ -112,7 +122,10 @@ fn a_program_that_hangs_is_a_stall(place: &Place) {
 
 fn a_crash_shows_the_last_lines_and_the_record(place: &Place) {
     billing(place, "crashes", "at-least-once", "");
-    for line in ["exec billing.toml --out out --json", "replay out/billing/0 --json"] {
+    for line in [
+        "run billing.toml --exec --real-time --out out --json",
+        "replay out/billing/0 --json",
+    ] {
         let said = place.real(line).ended(1);
         for cause in ["after printing `cannot parse it`", "the record at offset 3 of orders/0"] {
             assert!(said.out.contains(cause), "{}", said.out);
@@ -125,7 +138,9 @@ fn a_pipeline_that_nobody_runs_does_not_pass(place: &Place) {
         "idle.toml",
         r#"pipelines = [{ input = "orders", outputs = ["invoices"], match = "key" }]"#,
     );
-    let said = place.real("exec idle.toml --out out -- true").ended(2);
+    let said = place
+        .real("run idle.toml --exec --real-time --out out -- true")
+        .ended(2);
     assert!(said.out.contains("was not tested"), "{}", said.out);
 }
 
@@ -142,7 +157,7 @@ fn only_exec_runs_the_commands_of_a_file(place: &Place) {
     assert!(server.wait_with_output().unwrap().status.success());
     assert!(!place.0.join("ran").exists());
 
-    place.real("exec job.toml --out out").ended(0);
+    place.real("run job.toml --exec --real-time --out out").ended(0);
     assert!(place.0.join("ran").exists());
 }
 
@@ -154,7 +169,7 @@ fn no_child_outlives_a_kill_9(place: &Place) {
         "job.toml",
         &format!("duration = \"10m\"\nprograms = [{{ name = \"job\", command = '{script}' }}]\n{faults}"),
     );
-    let mut trial = real(place, "exec job.toml --out out")
+    let mut trial = real(place, "run job.toml --exec --real-time --out out")
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
@@ -179,8 +194,14 @@ fn seeds_run_at_once_on_ports_of_their_own(place: &Place) {
     place.write("empty.toml", "");
     // Each command waits for the other two.
     let script = "echo $KAFKA_BOOTSTRAP_SERVERS >seen.$TRIAL_SEED; for _ in $(seq 600); do [ $(ls seen.* | wc -l) = 3 ] && exit; sleep 0.1; done; exit 1";
-    let said =
-        Said::by(real(place, "exec empty.toml --seeds 4..7 --jobs 3 --out out --json -- sh -c").arg(script)).ended(0);
+    let said = Said::by(
+        real(
+            place,
+            "run empty.toml --exec --real-time --seeds 4..7 --jobs 3 --out out --json -- sh -c",
+        )
+        .arg(script),
+    )
+    .ended(0);
     assert_eq!(said.json().len(), 3);
     let seen: std::collections::BTreeSet<String> = (4..7)
         .map(|seed| fs::read_to_string(place.0.join(format!("seen.{seed}"))).unwrap())

@@ -183,7 +183,7 @@ fn a_hunt_runs_no_trial_without_a_reason(place: &Place) {
         place.write("runs", "");
         place
             .real(&format!(
-                "hunt billing.toml --exec --no-images --no-shrink --no-strict --trials 3 {flags}"
+                "hunt billing.toml --exec --no-snapshots --no-shrink --no-strict --trials 3 {flags}"
             ))
             .ended(code);
         assert_eq!(place.text("runs").lines().count(), runs, "{flags}");
@@ -245,7 +245,7 @@ fn a_hunt_prints_its_finding_before_shrinking_and_keeps_the_best_file(place: &Pl
         place,
         "echo run >>runs; while [ $(wc -l <runs) = 5 ]; do touch waiting; sleep 0.001; done; sleep 5; exit 1",
     );
-    let mut child = spawn(place, "--trials 1 --no-images --out out");
+    let mut child = spawn(place, "--trials 1 --no-snapshots --out out");
     eventually("the fifth run began", || place.0.join("waiting").exists().then_some(()));
     let printed = [(); 3].map(|()| line(child.stdout.as_mut().unwrap())).join("\n");
     assert!(

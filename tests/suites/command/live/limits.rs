@@ -109,7 +109,7 @@ fn a_host_that_falls_behind_is_named(place: &Place) {
     // The command suspends Trial, and then fails as a client would whose requests have timed out.
     place.write("empty.toml", "");
     let command = "kill -STOP $PPID; sleep 2; kill -CONT $PPID; sleep 0.2; exit 1";
-    let said = Said::by(real(place, "exec empty.toml --out out -- sh -c").arg(command)).ended(2);
+    let said = Said::by(real(place, "run empty.toml --exec --real-time --out out -- sh -c").arg(command)).ended(2);
     assert!(said.out.contains("could not keep up with real time"), "{}", said.out);
 }
 

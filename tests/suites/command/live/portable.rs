@@ -58,16 +58,9 @@ fn shrink_job(place: &Place, script: &str) {
 }
 
 fn assert_absent(folder: &Path, text: &str) {
-    for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
-        if path.is_dir() {
-            assert_absent(&path, text);
-        } else {
-            assert!(
-                !String::from_utf8_lossy(&fs::read(&path).unwrap()).contains(text),
-                "{}",
-                path.display()
-            );
-        }
+    for path in tests::files::below(folder).filter(|path| path.is_file()) {
+        let bytes = fs::read(&path).unwrap();
+        assert!(!String::from_utf8_lossy(&bytes).contains(text), "{}", path.display());
     }
 }
 
@@ -121,7 +114,7 @@ fn a_finding_replays_in_a_copy_without_a_repository(place: &Place) {
     run_in(
         place,
         "my laptop/a",
-        "exec b/bug.toml --real-time -- timeout 60 sh await.sh",
+        "run b/bug.toml --exec --real-time -- timeout 60 sh await.sh",
     )
     .ended(1)
     .prints("job/1 exited with code 1 after printing `broken`");
@@ -135,7 +128,7 @@ fn a_finding_replays_its_own_origin_and_not_a_namesake(place: &Place) {
             &format!("{SHORT}command.run = \"sh job.sh\""),
         );
     }
-    run_in(place, "here", "exec ../there/scenario.toml --virtual-time --out out").ended(1);
+    run_in(place, "here", "run ../there/scenario.toml --exec --out out").ended(1);
     run_in(place, "here", "replay out/scenario/0 --exec")
         .ended(1)
         .prints(SAME);
@@ -178,7 +171,7 @@ fn a_committed_finding_is_a_case_of_the_hunt(place: &Place) {
 
 fn a_kept_trial_of_a_changed_program_is_another_trial(place: &Place) {
     job(place, "sleep 1");
-    place.real("exec job.toml --virtual-time --out out").ended(0);
+    place.real("run job.toml --exec --out out").ended(0);
     let replay = || place.real("replay out/job/0 --exec").ended(0);
     assert!(!replay().err.contains("not the kept trial"));
     job(place, "sleep 3");
@@ -196,7 +189,7 @@ fn a_change_outside_the_project_is_not_a_fix(place: &Place) {
 }
 
 fn a_cache_of_the_first_run_is_named_and_tolerated(place: &Place) {
-    let exec = || place.real("exec job.toml --virtual-time --out out");
+    let exec = || place.real("run job.toml --exec --out out");
     job(place, "cat .tool-cache || { sleep 1; echo warm >.tool-cache; }; exit 1");
     exec()
         .ended(1)
@@ -210,12 +203,12 @@ fn a_cache_of_the_first_run_is_named_and_tolerated(place: &Place) {
 
 fn a_failure_repeats_without_namespaces(place: &Place) {
     job(place, "sleep 9 & echo $$ $! $TMPDIR; kill $! && wait; exit 1");
-    denying(place, "unshare", "exec job.toml --virtual-time --out out").ended(1);
+    denying(place, "unshare", "run job.toml --exec --out out").ended(1);
     denying(place, "unshare", "replay out/job/0 --exec")
         .ended(1)
         .prints(SAME);
     job(place, "echo $TMPDIR | cksum; exit 1");
-    denying(place, "unshare", "exec job.toml --virtual-time --out out")
+    denying(place, "unshare", "run job.toml --exec --out out")
         .ended(3)
         .prints("refuses user namespaces");
 }
@@ -247,8 +240,8 @@ fn no_file_has_a_secret_and_the_finding_still_gets_them(place: &Place) {
     "#;
     place.write("job.toml", text);
     for line in [
-        "exec job.toml --profile ci --out out/real",
-        "exec job.toml --profile ci --virtual-time --out out/virtual",
+        "run job.toml --exec --real-time --profile ci --out out/real",
+        "run job.toml --exec --profile ci --out out/virtual",
         "shrink job.toml --exec --seed 0 --out out/shrink --to out/small.toml",
     ] {
         let said = Said::by(real(place, line).env("API_TOKEN", "madeup-inherited")).ended(1);
@@ -264,7 +257,7 @@ fn no_file_has_a_secret_and_the_finding_still_gets_them(place: &Place) {
 
 fn a_secret_of_the_command_line_comes_from_a_variable(place: &Place) {
     job(place, r#"echo "$1"; [ "$1" != --api-key=madeup-key ]"#);
-    let mut exec = real(place, "exec job.toml --virtual-time --out out -- sh -c");
+    let mut exec = real(place, "run job.toml --exec --out out -- sh -c");
     Said::by(exec.arg("sh job.sh --api-key=madeup-key")).ended(1);
     assert_absent(&place.0.join("out"), "madeup");
     let replay = || real(place, "replay out/job/0 --exec --nearby 0");

@@ -38,7 +38,7 @@ fn run(place: &Place, script: &str, rest: &str) -> Said {
     place.write("job.sh", script);
     place.write("job.toml", &format!("{JOB}{rest}"));
     // These jobs send no records, so their faults meet no load.
-    place.real("exec job.toml --seed 0 --out out --no-strict")
+    place.real("run job.toml --exec --seed 0 --out out --no-strict")
 }
 
 fn last_line(place: &Place, script: &str, rest: &str) -> String {
@@ -82,7 +82,7 @@ fn a_stall_needs_a_real_program_in_virtual_time(place: &Place) {
     run(place, "", &on_broker).ended(64).prints("has no threads to stall");
     place.write("job.toml", &(JOB.replace("virtual", "real") + STALL));
     place
-        .real("exec job.toml")
+        .real("run job.toml --exec")
         .ended(64)
         .prints("does not schedule a program's threads");
 }

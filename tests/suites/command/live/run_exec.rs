@@ -19,9 +19,7 @@ fn job(place: &Place, path: &str, script: &str, more: &str) {
 fn run_exec_is_one_trial_in_virtual_time(place: &Place) {
     place.write("cluster.toml", CLUSTER);
     let run = place.real("run cluster.toml --exec --json -- date +year-%Y").ended(0);
-    let exec = place
-        .real("exec cluster.toml --virtual-time --json -- date +year-%Y")
-        .ended(0);
+    let exec = place.real("run cluster.toml --exec --json -- date +year-%Y").ended(0);
     assert_eq!(run.prints("year-2023").json().len(), 1);
     assert_eq!(run.json()[0]["digest"], exec.json()[0]["digest"]);
     place
@@ -67,7 +65,7 @@ fn run_exec_and_exec_shrink_a_failure(place: &Place) {
     job(place, "job.toml", "sleep 4; exit 3", fault);
     for line in [
         "run job.toml --exec --trials 2 --fail-fast --profile ci",
-        "exec job.toml --virtual-time --shrink-for 1h",
+        "run job.toml --exec --shrink-for 1h",
     ] {
         let said = place.real(line).ended(1);
         said.prints("from 1 to 0 faults");

@@ -21,7 +21,7 @@ pub const TESTS: &[(&str, Test)] = tests![
     an_error_is_blamed_only_if_the_fault_free_part_lacks_it,
 ];
 
-const EXEC: &str = "exec billing.toml --virtual-time --out out";
+const EXEC: &str = "run billing.toml --exec --out out";
 
 /// Writes the billing scenario with [`super::shipping`] as its program, the API, and the API's rows as its sink.
 fn shipping(place: &Place, mode: &str, fault: &str) {
@@ -212,7 +212,7 @@ fn a_stall_shows_the_last_request_and_line_but_no_old_error(place: &Place) {
 fn lines_are_shown_in_real_time_and_from_the_recording(place: &Place) {
     billing(place, "discards", "at-least-once", "");
     edit(place, "--billing", "--shipping");
-    let live = steps(&place.real("exec billing.toml --out out").ended(1));
+    let live = steps(&place.real("run billing.toml --exec --real-time --out out").ended(1));
     assert_in_order(&live, &["billing/1 printed: discarding"]);
     assert_eq!(steps(&place.real("replay out/billing/0").ended(1)), live);
 }

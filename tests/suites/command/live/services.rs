@@ -52,7 +52,7 @@ pub(super) fn edited(place: &Place, mode: &str, edits: &[(&str, &str)]) {
 
 pub(super) fn exec(place: &Place, mode: &str, edits: &[(&str, &str)]) -> Said {
     edited(place, mode, edits);
-    place.real("exec billing.toml --virtual-time --out out")
+    place.real("run billing.toml --exec --out out")
 }
 
 fn with_sink(place: &Place, command: &str) -> Said {
@@ -103,7 +103,7 @@ fn a_sink_that_cannot_be_read_is_no_pass(place: &Place) {
 fn a_sink_is_read_in_real_time_and_from_the_recording(place: &Place) {
     edited(place, "stores", &[(OUTPUTS, "sink = 'sed 4d $TRIAL_STATE/rows'")]);
     place
-        .real("exec billing.toml --out out")
+        .real("run billing.toml --exec --real-time --out out")
         .ended(1)
         .prints("missing-output");
     place.real("replay out/billing/0").ended(1).prints("missing-output");
@@ -299,7 +299,7 @@ fn faults_can_outlast_the_command(place: &Place) {
             format!("command = {{ {command} }}\nfaults = [{{ at = '4s', for = '1s', pause = 'client billing/1' }}]");
         billing(place, "correct", "at-least-once", &more);
         let said = place
-            .real("exec billing.toml --virtual-time --json --out out --no-strict")
+            .real("run billing.toml --exec --json --out out --no-strict")
             .ended(code);
         said.json()[0]["faults_fired"].clone()
     };
@@ -360,7 +360,7 @@ fn a_trial_can_end_early_after_a_violation_unless_that_is_allowed(place: &Place)
     let seconds = |keys: &str, code| {
         let keys = format!("duration = '30s'\nprograms = [{{ name = 'job', command = 'false' }}]\n{keys}");
         place.write("job.toml", &keys);
-        let trials = place.real("exec job.toml --virtual-time --json").ended(code).json();
+        let trials = place.real("run job.toml --exec --json").ended(code).json();
         trials[0]["sim_seconds"].as_f64().unwrap()
     };
     assert!(seconds("", 1) > 30.0);

@@ -102,7 +102,7 @@ fn serving_managed_announces_the_variables_of_exec_and_ends_with_its_input(place
     let lines: Vec<Value> = said.out.lines().map(|line| line.parse().unwrap()).collect();
     assert_eq!(lines[1]["verdict"], "pass");
 
-    let mut exec = real(place, "exec cluster.toml -- /usr/bin/env");
+    let mut exec = real(place, "run cluster.toml --exec --real-time -- /usr/bin/env");
     let said = Said::by(exec.env_clear().env("TRIAL_STAND_IN", "real")).ended(0);
     let names = said.out.lines().map_while(|line| Some(line.split_once('=')?.0));
     let others = ["TRIAL_STAND_IN", "TRIAL_CHILD_", "TRIAL_PROGRAM", "__CF_"];

@@ -22,7 +22,7 @@ fn exec(place: &Place, flags: &str, script: &str) -> Said {
         place.write("job.toml", "cluster = { brokers = 1 }");
     }
     let script = format!("echo $TRIAL_SEED >>started; {script}");
-    Said::by(real(place, &format!("exec job.toml {flags} -- sh -c")).arg(script))
+    Said::by(real(place, &format!("run job.toml --exec --real-time {flags} -- sh -c")).arg(script))
 }
 
 fn trials(place: &Place, folder: &str) -> u64 {

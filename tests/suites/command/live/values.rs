@@ -47,10 +47,13 @@ fn a_sink_shows_a_wrong_sum(place: &Place) {
 
 fn an_invariant_judges_records_in_either_time_and_in_a_replay(place: &Place) {
     with_invariant(place, "correct", ALL_BILLED, "");
-    place.real("exec billing.toml --virtual-time --out out").ended(0);
+    place.real("run billing.toml --exec --out out").ended(0);
     with_invariant(place, "drops", ALL_BILLED, "");
-    for time in ["--virtual-time", "--real-time"] {
-        for line in [&*format!("exec billing.toml {time} --out out"), "replay out/billing/0"] {
+    for time in ["", "--real-time"] {
+        for line in [
+            &*format!("run billing.toml --exec {time} --out out"),
+            "replay out/billing/0",
+        ] {
             place
                 .real(line)
                 .ended(1)
@@ -63,7 +66,7 @@ fn an_invariant_judges_records_in_either_time_and_in_a_replay(place: &Place) {
 fn an_invariant_reads_its_topics_and_the_state(place: &Place) {
     for (keys, exit) in [("topics = ['orders'],", 0), ("", 1), ("topics = ['typo'],", 2)] {
         with_invariant(place, "accepts", "test $(wc -l) = $(wc -l < $TRIAL_STATE/rows)", keys);
-        place.real("exec billing.toml --virtual-time --out out").ended(exit);
+        place.real("run billing.toml --exec --out out").ended(exit);
     }
 }
 
@@ -80,10 +83,7 @@ fn an_invariant_that_cannot_run_is_no_pass(place: &Place) {
         ),
     ] {
         with_invariant(place, "correct", command, "");
-        place
-            .real("exec billing.toml --virtual-time --out out")
-            .ended(exit)
-            .prints(says);
+        place.real("run billing.toml --exec --out out").ended(exit).prints(says);
     }
 }
 
@@ -123,6 +123,9 @@ fn mistakes_in_aggregates_and_invariants_are_refused(place: &Place) {
         (invariants(""), "the name is empty"),
     ] {
         place.write("wrong.toml", &text);
-        place.real("exec wrong.toml -- true").ended(64).prints(says);
+        place
+            .real("run wrong.toml --exec --real-time -- true")
+            .ended(64)
+            .prints(says);
     }
 }

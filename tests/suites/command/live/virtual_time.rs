@@ -1,4 +1,4 @@
-//! Real programs in virtual time: `exec --virtual-time`, and `--exec` of the other commands.
+//! Real programs in virtual time: `--exec` of `trial run` and of the other commands.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -35,14 +35,14 @@ const ONE_BROKER: &str = "cluster = { brokers = 1 }\n";
 /// Runs a shell script as the command of `scenario.toml`.
 fn exec(place: &Place, scenario: &str, script: &str) -> Said {
     place.write("scenario.toml", scenario);
-    Said::by(real(place, "exec scenario.toml --virtual-time --out out -- bash -c").arg(script))
+    Said::by(real(place, "run scenario.toml --exec --out out -- bash -c").arg(script))
 }
 
 fn a_seed_repeats_a_trial_with_its_output(place: &Place) {
     let faults = r#"faults = [{ at = "3s", pause = "client billing/1", for = "300ms" }, { at = "4s", kill = "client billing/1", for = "300ms" }]"#;
     billing(place, "correct", "at-least-once", faults);
     let sweep = |out: &str, jobs: u32| {
-        let line = format!("exec billing.toml --virtual-time --seeds 0..2 --jobs {jobs} --out {out} --json");
+        let line = format!("run billing.toml --exec --seeds 0..2 --jobs {jobs} --out {out} --json");
         let trials = place.real(&line).ended(0).json();
         assert!(trials.iter().all(|trial| trial["faults_fired"] == 2), "{trials:?}");
         let log = |seed| place.text(&format!("{out}/billing/{seed}/billing-1.log"));
@@ -85,7 +85,9 @@ fn wall_clock_dates_every_command_but_not_real_time(place: &Place) {
     .ended(1);
     said.prints("in 2001").prints("`wall_clock`");
     assert_eq!(place.text("out/scenario/0/job-1.ready.log"), "2001\n");
-    place.real("exec scenario.toml --real-time --out real -- true").ended(0);
+    place
+        .real("run scenario.toml --exec --real-time --out real -- true")
+        .ended(0);
     assert!(!place.text("real/scenario/0/scenario.toml").contains("1000000000000"));
 }
 
@@ -94,11 +96,11 @@ fn a_service_under_a_shell_gets_the_time_to_stop(place: &Place) {
         "service.sh",
         "trap 'sleep $1; echo flushed; exit' TERM; echo started; while :; do sleep 0.1; done",
     );
-    for (time, seconds, is_flushed) in [("virtual", 14, true), ("virtual", 16, false), ("real", 1, true)] {
+    for (time, seconds, is_flushed) in [("", 14, true), ("", 16, false), ("--real-time", 1, true)] {
         let program = format!("name = 'job'\ncommand = 'sh service.sh {seconds}; true'\nready.output = 'started'");
         place.write("stop.toml", &format!("{ONE_BROKER}[[programs]]\n{program}"));
         place
-            .real(&format!("exec stop.toml --{time}-time --out out -- true"))
+            .real(&format!("run stop.toml --exec {time} --out out -- true"))
             .ended(0);
         let log = place.text("out/stop/0/job-1.log");
         assert_eq!(log.contains("flushed"), is_flushed, "{seconds} s in {time} time: {log}");
@@ -124,12 +126,10 @@ fn a_clock_fault_reaches_a_program(place: &Place) {
         "job.toml",
         &format!("duration = \"20s\"\n{ONE_BROKER}{programs}\n{fault}"),
     );
-    place
-        .real("exec job.toml --virtual-time --out out --no-strict")
-        .ended(0);
+    place.real("run job.toml --exec --out out --no-strict").ended(0);
     assert_eq!(place.text("out/job/0/job-1.log"), "3610\n");
     place
-        .real("exec job.toml --out out")
+        .real("run job.toml --exec --real-time --out out")
         .ended(64)
         .prints("time = \"virtual\"");
 }
@@ -247,7 +247,7 @@ fn no_supervised_process_outlives_a_kill_9(place: &Place) {
         "programs/job.toml",
         &format!("{ONE_BROKER}limits = {{ busy = \"10m\" }}\n{programs}"),
     );
-    let mut command = real(place, "exec programs/job.toml --virtual-time --out out");
+    let mut command = real(place, "run programs/job.toml --exec --out out");
     let mut trial = command.env("TMPDIR", &place.0).stdout(Stdio::null()).spawn().unwrap();
     eventually("all have started", || (count() >= 3).then_some(()));
     trial.kill().unwrap();
@@ -259,7 +259,7 @@ fn programs_do_not_see_the_folders_that_trial_has_created(place: &Place) {
     place.write("scenario.toml", ONE_BROKER);
     fs::create_dir(place.0.join("mine")).unwrap();
     for flags in ["--out first", "--out second", "--seed 1", "--out mine"] {
-        let line = format!("exec scenario.toml --virtual-time {flags} -- bash -c");
+        let line = format!("run scenario.toml --exec {flags} -- bash -c");
         Said::by(real(place, &line).arg("echo folders: */ end"))
             .ended(0)
             .prints("folders: mine/ scenarios/ end");

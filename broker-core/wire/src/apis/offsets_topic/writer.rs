@@ -1,5 +1,6 @@
 //! Writes the fields of Kafka's record schemas. `kafka-protocol` has neither these schemas nor public encoders.
 
+use broker_core::protocol::varint::write_unsigned;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
@@ -102,11 +103,9 @@ impl Writer {
         }
     }
 
-    fn varint(self, value: usize) -> Writer {
-        match value {
-            0..0x80 => self.raw(&[value as u8]),
-            _ => self.raw(&[value as u8 | 0x80]).varint(value >> 7),
-        }
+    fn varint(mut self, value: usize) -> Writer {
+        write_unsigned(&mut self.bytes, value as u64);
+        self
     }
 
     fn raw(mut self, bytes: &[u8]) -> Writer {

@@ -16,6 +16,7 @@ mod table;
 mod tests;
 mod vertical;
 
+use reports::escape;
 use sim_scenario::scenario::Match;
 
 use self::results::QueryResult;
@@ -31,7 +32,7 @@ pub fn read(command: &str, output: &str, columns: &[&Match]) -> Result<Vec<Vec<I
         Match::Key | Match::Value | Match::Contains(_) => vec![column.to_string()],
     }));
     // SQLite's `ascii` mode ends its rows with a record separator.
-    let output = without_colors(output.trim_start_matches('\u{feff}')).replace('\x1e', "\n");
+    let output = escape::without_styles(output.trim_start_matches('\u{feff}')).replace('\x1e', "\n");
     let mut all = Vec::new();
     for result in results::split(&output)? {
         let rows = rows_of(command, &result, &paths)?;
@@ -85,17 +86,4 @@ fn rows_of(command: &str, result: &QueryResult<'_>, paths: &[Vec<String>]) -> Re
 fn prints_pairs(command: &str) -> bool {
     let command = command.to_ascii_lowercase();
     command.contains("hgetall") || command.contains("withscores")
-}
-
-fn without_colors(output: &str) -> String {
-    let mut parts = output.split("\x1b[");
-    let mut plain = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let after_parameters = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
-        match after_parameters.strip_prefix('m') {
-            Some(text) => plain.push_str(text),
-            None => plain.extend(["\x1b[", part]),
-        }
-    }
-    plain
 }

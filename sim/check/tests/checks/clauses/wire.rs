@@ -178,7 +178,7 @@ type Relay<'a> = &'a mut dyn FnMut(Traffic<'_>, &mut dyn FnMut(Traffic<'_>));
 
 pub(crate) fn judged_through(text: &str, alter: fn(&mut sim_check::Contract), relay: Relay<'_>) -> Judged {
     let scenario = parse("wire", "wire.toml", text).expect("it is valid").scenario;
-    let mut contract = sim_check::Contract::of(&scenario, &world::names(&scenario));
+    let mut contract = sim_check::Contract::of(&scenario, &world::names(&scenario, &[]));
     alter(&mut contract);
     // That rule reads the traffic between brokers.
     let checks = Checks::of(&contract).with_rules(|rule| rule.name != "share_state");

@@ -109,7 +109,7 @@ impl Observer for Replacing<'_> {
 
 /// Whether the changed history is clean, and the history as it was.
 fn judge(scenario: &Scenario, seed: u64, place: usize, others: &[Step]) -> (bool, Vec<Step>) {
-    let checks = Checks::of(&sim_check::Contract::of(scenario, &world::names(scenario)).with_self_test());
+    let checks = Checks::of(&sim_check::Contract::of(scenario, &world::names(scenario, &[])).with_self_test());
     let (report, seen) = run(
         scenario,
         seed,

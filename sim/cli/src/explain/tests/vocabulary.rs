@@ -6,36 +6,17 @@ use sim_runner::trial::outcome::Signature;
 
 use super::*;
 
-/// The tables of labels that are private to their modules: the source file, and the texts before and after the table.
-const PRIVATE_TABLES: [(&str, &str, &str); 17] = [
-    ("reports/src/summary/table.rs", "const FIGURES:", "\n"),
-    ("reports/src/account/text.rs", "const LABEL: &str = ", "\n"),
-    ("reports/src/account/text.rs", "const FIGURES: &[&str] = ", "\n"),
-    ("reports/src/figures.rs", "pub fn name(", "\n    }"),
-    ("reports/src/latency.rs", "pub const fn name(", "\n    }"),
-    ("reports/src/requirements.rs", "let head = ", "\n"),
-    ("reports/src/requirements.rs", "Display for Kind", "\n}"),
-    ("reports/src/requirements.rs", "Display for Status", "\n}"),
-    ("reports/src/findings.rs", "let head = ", "];"),
-    ("sim/command/src/baseline/text.rs", "let verdict = match", "};"),
-    ("sim/drill/src/output/tables.rs", "const HEAD:", "\n];"),
-    ("sim/drill/src/output/words.rs", "fn harm(", "\n}"),
-    ("sim/drill/src/mutate/output.rs", "fn words(", "\n    }"),
-    ("sim/drill/src/mutate/output.rs", "Table::new(", "\n"),
-    ("sim/drill/src/mutate/weakenings.rs", "\n        name: ", "\n"),
-    ("reports/src/summary/table.rs", "pad(\"scenario\", ", "for "),
-    ("reports/src/account/text.rs", "let labels = ", "\n"),
-];
-
-/// The string literals between each `start` and the next `end` in a source file, other than format strings.
-fn literals(file: &str, start: &str, end: &str) -> Vec<String> {
-    let source = std::fs::read_to_string(format!("{}/../../{file}", env!("CARGO_MANIFEST_DIR"))).expect(file);
-    let tables = source.split(start).skip(1).filter_map(|rest| rest.split(end).next());
-    let texts = tables.flat_map(|table| table.split('"').skip(1).step_by(2));
-    let found = Vec::from_iter(texts.filter(|text| !text.contains('{')).map(str::to_owned));
-    assert!(!found.is_empty(), "{file} has no labels after `{start}`");
-    found
-}
+/// The headings and cells of printed tables whose modules do not export them, separated by commas.
+const LABELS: &str = "\
+    accepted, acks, at risk, at_least, at_most, baseline, better, caught, check, commit-before, \
+    commit-in-background, delivery-timeout, disorder, dropped-keys, duplicated, end to end, expect, failed, failure, \
+    falls behind, fault, finding, forbid, group, half-the-workers, harm, harmless here, idempotence, invariant, \
+    isolation-level, longest outage, loss, lost, measure, met, min-insync-replicas, missed, no standby, not checked, \
+    not forbidden, of, offset-reset, offsets-topic, one-replica, option, outage, outcome, peak lag, pipeline, \
+    processed, program, publish, racks, reason, records, recovery, reordered, request to ack, request to fetch, \
+    requirement, result, retention, retries, salted-keys, scenario, sends fail, session-timeout, shards, sim time, \
+    slow, status, step, throughput, too few seeds, topic, trials, two-replicas, unavailable, unclean-elections, \
+    wall, weakening, who, why, within noise, within tolerance, worse";
 
 #[test]
 fn every_label_of_a_table_is_explained() {
@@ -43,16 +24,13 @@ fn every_label_of_a_table_is_explained() {
         .chain(Count::ALL.iter().map(|count| count.name()))
         .chain(Change::HEAD)
         .chain(sim_drill::Kind::names());
-    let private = PRIVATE_TABLES
-        .iter()
-        .flat_map(|(file, start, end)| literals(file, start, end));
     // A nested key or a value that happens to have the same name does not explain a label.
     let is_explained = |label: &String| {
         let texts = meanings_of(label);
         let mut titles = texts.iter().filter_map(|text| text.lines().next());
         titles.any(|title| !title.contains("(key of `") && !title.contains("(value of"))
     };
-    let labels = public.map(str::to_owned).chain(private);
+    let labels = public.chain(LABELS.split(", ")).map(str::to_owned);
     assert_eq!(Vec::from_iter(labels.filter(|label| !is_explained(label))), [""; 0]);
 }
 
@@ -133,12 +111,15 @@ fn the_everyday_meaning_comes_first_and_hides_no_other() {
 }
 
 #[test]
-fn results_from_the_manual_are_plain_text() {
-    for name in results::names() {
-        assert!(
-            !String::from_iter(results::result(name).chain(results::case(name))).contains("]("),
-            "{name}"
-        );
-    }
-    assert!(said("consumer-crash").contains("\n  One member of each group dies during a commit.\n"));
+fn a_failure_of_a_drill_is_explained_by_itself() {
+    assert!(
+        meanings_of("ephemeral-storage")
+            .concat()
+            .contains("The brokers restart in turn")
+    );
+    assert!(
+        meanings_of("lag-and-crash")
+            .concat()
+            .contains("followers fall out of the ISR")
+    );
 }

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::legacy_uuids;
-use crate::databases::binary::{hex, text_of, uuid};
+use crate::databases::binary::{text_of, uuid};
 
 /// MongoDB's own limit is lower.
 const MOST_DEPTH: usize = 256;
@@ -99,11 +99,11 @@ impl<'a> Reader<'a> {
                 }
             }
             0x06 | 0x0a | 0x7f | 0xff => Value::Null,
-            0x07 => hex(self.take(12)?).into(),
+            0x07 => hex::encode(self.take(12)?).into(),
             0x08 => (self.array()? != [0]).into(),
             0x09 | 0x11 | 0x12 => i64::from_le_bytes(self.array()?).into(),
             0x0b => format!("/{}/{}", self.name()?, self.name()?).into(),
-            0x0c => format!("{}/{}", self.string()?, hex(self.take(12)?)).into(),
+            0x0c => format!("{}/{}", self.string()?, hex::encode(self.take(12)?)).into(),
             0x0f => {
                 let length = self.length()?;
                 text_of(self.take(length.checked_sub(4)?)?)

@@ -34,7 +34,7 @@ pub struct RealTime<'a> {
     pub advertise: Option<String>,
     pub store: &'a Store,
     pub interrupted: Arc<AtomicBool>,
-    pub mode: Mode<'a>,
+    pub mode: Mode,
     /// Where the command's output is shown.
     pub echo: Echo,
 }
@@ -51,13 +51,10 @@ pub struct Serving {
     pub no_verdict: bool,
 }
 
-pub enum Mode<'a> {
+pub enum Mode {
     Serve(Serving),
     /// `directory` is that of the scenario's file.
-    Exec {
-        command: &'a [OsString],
-        directory: PathBuf,
-    },
+    Exec,
 }
 
 impl Executor for RealTime<'_> {
@@ -75,7 +72,7 @@ impl Executor for RealTime<'_> {
 
     fn execute(&self, scenario: &Scenario, seed: u64, wanted: Wanted<'_>) -> io::Result<Finished> {
         let _turn = match self.mode {
-            Mode::Exec { .. } => databases::reserve_ports(scenario)?,
+            Mode::Exec => databases::reserve_ports(scenario)?,
             Mode::Serve(_) => None,
         };
         let mut scratch = Scratch {
@@ -99,7 +96,7 @@ impl Executor for RealTime<'_> {
         let site = Site {
             host: reactor.addresses().host.clone(),
             ports: reactor.addresses().ports.clone(),
-            ends_with_duration: matches!(self.mode, Mode::Exec { command: [], .. }) && scenario.command.is_none(),
+            ends_with_duration: matches!(self.mode, Mode::Exec) && scenario.command.is_none(),
             searches_stores: false,
         };
         // The boot is skipped, so time 0 lies that far in the past.
@@ -159,10 +156,7 @@ impl<'a> RealTime<'a> {
             advertise: None,
             store,
             interrupted: Arc::default(),
-            mode: Mode::Exec {
-                command: &[],
-                directory: PathBuf::from("."),
-            },
+            mode: Mode::Exec,
             echo: Echo::No,
         }
     }
@@ -175,15 +169,10 @@ impl<'a> RealTime<'a> {
                 commands[0] = Some(programs::main_command(Vec::new(), None, scratch, Echo::No));
                 (Some(serving), commands)
             }
-            Mode::Exec { command, directory } => {
-                let mut commands = programs::commands(scenario, Time::Real, directory, scratch, self.echo)?;
-                if !command.is_empty() {
-                    let mut main = programs::main_command(command.to_vec(), None, scratch, self.echo);
-                    main.redacted = portable::secret_values(scenario, command);
-                    commands[0] = Some(main);
-                }
-                (None, commands)
-            }
+            Mode::Exec => (
+                None,
+                programs::commands(scenario, Time::Real, Path::new("."), scratch, self.echo)?,
+            ),
         };
         let is_judged = serving.is_some_and(|serving| !serving.no_verdict);
         let bind = self.bind;

@@ -41,15 +41,13 @@ pub(super) fn prepare(commands: &[Option<Command>]) {
 /// The virtual environments whose executables a command names. It may be a line for the shell.
 fn environments(command: &Command) -> BTreeSet<PathBuf> {
     let directory = command.directory.as_deref().unwrap_or(Path::new("."));
-    let search_path = env::var_os("PATH").unwrap_or_default();
     let locate = |word: &str| {
         if RUNNERS.contains(&word) {
             Some(directory.join(".venv/bin/python"))
         } else if word.contains('/') {
             Some(directory.join(word))
         } else {
-            let mut candidates = env::split_paths(&search_path).map(|folder| folder.join(word));
-            candidates.find(|path| path.is_file())
+            which::which(word).ok()
         }
     };
     let arguments = command.argv.iter().filter_map(|argument| argument.to_str());

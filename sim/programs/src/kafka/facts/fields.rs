@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use broker_core::protocol::varint::take_unsigned;
 use broker_core::types::{NodeId, TopicId};
 use bytes::Buf;
 
@@ -39,12 +40,7 @@ impl<'a> Fields<'a> {
     }
 
     pub fn varint(&mut self) -> Option<usize> {
-        let length = 1 + self.0.iter().take(5).position(|byte| byte & 0x80 == 0)?;
-        Some(
-            self.take(length)?
-                .iter()
-                .rfold(0, |number, byte| number << 7 | usize::from(byte & 0x7f)),
-        )
+        take_unsigned(&mut self.0, 5)?.try_into().ok()
     }
 
     pub fn string(&mut self) -> Option<&'a str> {

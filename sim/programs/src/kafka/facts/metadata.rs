@@ -295,12 +295,7 @@ impl Metadata {
         let change = (key, value.map_or(ConfigChange::Delete, ConfigChange::Set));
         // The node has accepted it, so any version's bounds will do. No check depends on a config that none has.
         let changes = [change];
-        let apply = |version: &KafkaVersion| {
-            settings
-                .clone()
-                .changed_in(*version, &changes, &self.topic_defaults)
-                .ok()
-        };
+        let apply = |version: &KafkaVersion| settings.clone().changed(*version, &changes, &self.topic_defaults).ok();
         if let Some(changed) = KafkaVersion::ALL.iter().find_map(apply) {
             *settings = changed;
         }

@@ -10,7 +10,8 @@ use kafka_protocol::protocol::{Encodable, Request};
 use ring::{digest, hmac, pbkdf2};
 use sim_scenario::scenario::parse::parse;
 
-use crate::security::{Answer, Entropy, Realm, Route, Sasl};
+use crate::security::sasl::Answer;
+use crate::security::{Entropy, Realm, Route, Sasl};
 
 pub const PASSWORD: &str = "open \"sesame\"";
 pub const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "OAUTHBEARER"];

@@ -198,7 +198,8 @@ impl Outcome {
     }
 
     /// [`Outcome::first_findings`] as the record and `--json` have them.
-    pub(crate) fn finding_lines(&self) -> Vec<FindingLine> {
+    #[doc(hidden)]
+    pub fn finding_lines(&self) -> Vec<FindingLine> {
         let line = |(finding, count): (&Finding, u64)| {
             let (ruling, because) = match &finding.ruling {
                 Ruling::Violation => ("violation", None),

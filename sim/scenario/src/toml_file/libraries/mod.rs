@@ -3,6 +3,7 @@
 //! `translation` turns a library's table into a config, and `spelling` turns a config back into such a table.
 
 mod changes;
+pub mod edits;
 mod pairs;
 mod refusals;
 mod spelling;

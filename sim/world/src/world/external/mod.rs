@@ -137,7 +137,7 @@ pub fn broker_endpoint(broker: NodeId) -> Endpoint {
 pub fn names(scenario: &Scenario) -> SortedMap<NodeId, String> {
     let endpoints = cast(scenario, &[]).with_real_clients(scenario).endpoints.into_iter();
     let clients = endpoints.map(|endpoint| (endpoint.id, endpoint.name));
-    super::names(scenario).into_iter().chain(clients).collect()
+    super::names(scenario, &[]).into_iter().chain(clients).collect()
 }
 
 /// The nodes of the real clients, in the order of their numbers.

@@ -6,7 +6,6 @@ use std::path::Path;
 
 use sim_scenario::scenario::Scenario;
 use sim_scenario::scenario::parse::parse;
-use sim_world::gauge::Gauge;
 
 use super::{NoSuchRecord, RecordSelector, Station};
 use crate::load::files::load_one;
@@ -65,7 +64,7 @@ fn offset(offset: i64) -> RecordSelector {
 }
 
 fn follow(scenario: &Scenario, seed: u64, selector: RecordSelector) -> Result<Vec<Station>, NoSuchRecord> {
-    runner::follow(scenario, seed, selector, &Gauge::default())
+    runner::follow(scenario, &[], seed, selector, None)
 }
 
 /// The stations without their times.

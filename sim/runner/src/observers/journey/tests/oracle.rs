@@ -116,10 +116,10 @@ impl Recording {
         };
         let recording = Recording {
             outcome,
-            names: world::names(scenario),
+            names: world::names(scenario, &[]),
             observed: Vec::new(),
         };
-        let (report, recording) = world::run(setup, recording);
+        let (report, recording) = world::run(setup, &[], recording);
         assert_eq!(report.digest, recording.outcome.digest, "it is the same trial");
         recording
     }

@@ -231,7 +231,7 @@ fn the_history_has_the_same_latencies() {
         timer: Timer::new(SimTime(0), SortedMap::new(), true),
         entries: Vec::new(),
     };
-    let (_, Twice { timer, entries }) = world::run_with(setup, &[], watch);
+    let (_, Twice { timer, entries }) = world::run(setup, &[], watch);
     let times = timer.finish();
     let sent: BTreeMap<Uid, u64> = entries
         .iter()

@@ -70,7 +70,7 @@ fn held_with(worker: &str) -> Scribe {
         trace: false,
         gauge: None,
     };
-    world::run(setup, Scribe::default()).1
+    world::run(setup, &[], Scribe::default()).1
 }
 
 fn sent(history: &[Entry]) -> impl Iterator<Item = &SentRecord> {
