@@ -84,6 +84,18 @@ impl Curves {
         }
     }
 
+    /// Fills in the bands of an older file, which stored only when each fault began.
+    pub fn migrate(&mut self) {
+        let unnamed = |&from: &f64| FaultBand {
+            name: "a fault begins".to_owned(),
+            from,
+            to: from,
+        };
+        if self.fault_bands.is_empty() {
+            self.fault_bands = self.faults.iter().map(unnamed).collect();
+        }
+    }
+
     /// How long the trial was.
     pub fn seconds(&self) -> f64 {
         self.step_seconds * self.throughput.len() as f64

@@ -92,7 +92,8 @@ impl Bands {
                 if let Some(kafka) = band.kafka {
                     bands.add_kafka(&key, kafka);
                 }
-                for trial in band.trials {
+                for mut trial in band.trials {
+                    trial.migrate();
                     bands.add(&key, band.compare.as_deref(), trial);
                 }
             }

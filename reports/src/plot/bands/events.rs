@@ -52,7 +52,7 @@ pub fn of(sets: &[(&str, &[Curves])]) -> Vec<Event> {
 
 /// The faults that begin at the same time in all trials, each until its latest end.
 fn common_faults(trials: &[Curves]) -> Vec<Event> {
-    let mut unmatched: Vec<Vec<FaultBand>> = trials.iter().map(faults).collect();
+    let mut unmatched: Vec<Vec<FaultBand>> = trials.iter().map(|trial| trial.fault_bands.clone()).collect();
     let mut common = Vec::new();
     for first in unmatched.first().cloned().unwrap_or_default() {
         let mut matches = Vec::new();
@@ -76,19 +76,6 @@ fn common_faults(trials: &[Curves]) -> Vec<Event> {
         }
     }
     common
-}
-
-/// Older files have only the beginnings of faults.
-fn faults(trial: &Curves) -> Vec<FaultBand> {
-    if !trial.fault_bands.is_empty() {
-        return trial.fault_bands.clone();
-    }
-    let unnamed = |&from: &f64| FaultBand {
-        name: "a fault begins".to_owned(),
-        from,
-        to: from,
-    };
-    trial.faults.iter().map(unnamed).collect()
 }
 
 /// `name` with an N for each number that differs, because a target such as a leader is another broker in each seed.

@@ -104,6 +104,8 @@ fn meanings_of_printed(text: &str) -> Vec<String> {
 
 /// Everything that is called `name`, from the most common meaning to the rarest.
 fn meanings_of(name: &str) -> Vec<String> {
+    #[cfg(test)]
+    shipped::install(sim::SHIPPED);
     // One of them is looked for as well as all.
     let name = if name == "measure" { "measures" } else { name };
     let aliased = ALIASES.iter().find(|(alias, _)| *alias == name);
@@ -152,6 +154,8 @@ fn meanings_of(name: &str) -> Vec<String> {
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
+    #[cfg(test)]
+    shipped::install(sim::SHIPPED);
     let topics = meanings::NAMES
         .iter()
         .copied()

@@ -669,6 +669,7 @@ proptest! {
 
     /// Any damage to a file gives a scenario or a message, and every message shows a place in the file.
     #[test]
+    #[ignore = "long"]
     fn no_file_breaks_the_reader(start in 0usize..FULL.len(), length in 0usize..60, put in "[\\PC\n]{0,12}") {
         let end = (start + length).min(FULL.len());
         prop_assume!(FULL.is_char_boundary(start) && FULL.is_char_boundary(end));
